@@ -223,10 +223,18 @@ fn metered(given: &mut Value, scales: Scales<'_>, span: RangeInclusive<u64>) -> 
     let factor = |it: &Value| written(&it["spotFactor"]).and_then(|factor| parse_decimal(&factor, 18));
     if registers.iter().any(|it| factor(it).is_ok_and(|factor| !factor.is_zero())) {
         fill(given, "spotSeconds", "15m");
-        if given["unit"] == "kW.h" {
+        let code = &scales.currency.code;
+        if given["unit"] == "kW.h" && code == "EUR" {
             // These are the limits of Europe's day-ahead market in euros.
             fill(given, "spotFloor", "-0.5");
             fill(given, "spotCap", "4");
+        }
+        for name in ["spotFloor", "spotCap"] {
+            if given[name].is_null() {
+                let reason =
+                    format!("only EUR per kWh has a default; give the market's limit in {code} per billed unit");
+                return Err(invalid(&format!("parameters.{name}"), reason));
+            }
         }
     } else {
         for name in ["spotSeconds", "spotFloor", "spotCap"] {

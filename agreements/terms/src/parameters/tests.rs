@@ -126,3 +126,33 @@ fn prices_follow_the_local_clock() {
     assert_eq!(["2026-10-24", "2026-10-26"].map(|date| day(date, office.clone())), ["2.40", "11.40"]);
     assert_eq!(day("2026-10-25", json!({"prices": [{"value": "0.01"}], "spotFactor": "1"})), "-1.00");
 }
+
+/// Returns an offer file for one day at the spot price.
+fn spot_offer() -> Value {
+    let register = json!({"counter": {"maxPerHour": 43}, "prices": [{"value": "0"}], "spotFactor": "1"});
+    json!({
+        "terms": "metered", "currency": "EUR", "period": "24h", "sources": [{}, {}],
+        "parameters": {"registers": [register]},
+    })
+}
+
+/// Returns what is due for 96 kWh at one published price, or the error.
+fn spot_bill(file: &Value, price: &str) -> Result<String, String> {
+    let rows: String = (0..=96).map(|it| format!("{},{it},{price}\n", 1_798_761_600 + it * 900)).collect();
+    let bills = bill_csv(&serde_json::from_value(file.clone()).unwrap(), &rows);
+    bills.map(|mut bills| bills.remove(0).amounts.due).map_err(|error| error.to_string())
+}
+
+#[test]
+fn the_limits_of_spot_prices_in_euros_do_not_cap_another_currency() {
+    let mut file = spot_offer();
+    assert_eq!(spot_bill(&file, "100").unwrap(), "9.60");
+
+    file["currency"] = json!("HUF");
+    assert!(spot_bill(&file, "40000").unwrap_err().starts_with("parameters.spotFloor: "));
+    file["parameters"]["spotFloor"] = json!("-200");
+    assert!(spot_bill(&file, "40000").unwrap_err().starts_with("parameters.spotCap: "));
+    file["parameters"]["spotCap"] = json!("1600");
+    // 40,000 per MWh are 40 per kWh.
+    assert_eq!(spot_bill(&file, "40000").unwrap(), "3840.00");
+}
