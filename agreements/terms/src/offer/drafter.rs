@@ -64,6 +64,7 @@ impl<'a> Drafter<'a> {
         }
 
         let own = self.terms(&self.plan.parameters_of(given), &sources)?;
+        self.plan.check_price_unit(&named, &self.properties(&sources)?, &own.parameters)?;
         let name = given.name.clone().or(given.device.clone()).unwrap_or_default();
         let item = Item { name, sources, ..self.plan.item(&own) };
         Ok(DraftedItem { item, devices, readings: own.readings, margin: own.margin })

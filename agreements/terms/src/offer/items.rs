@@ -8,7 +8,7 @@ use super::{
 use crate::{
     LIMITS, Terms,
     money::{Currency, parse_percent, ucum_of},
-    parameters::{Scales, Schema, TemplateKind},
+    parameters::{Scales, Schema, TemplateKind, is_price_per, list, spot_decimals, text},
     review::{
         cases::{Cases, Timer, fraction, within},
         schedule::READINGS_MAX,
@@ -133,6 +133,38 @@ impl<'a> Plan<'a> {
             Some(TemplateKind::Metered | TemplateKind::IndexInsurance) => it.is_counter,
             None => true,
         }
+    }
+
+    /// Checks that a `unit` which the file states for published prices is the one in which they are billed.
+    pub(super) fn check_price_unit(
+        &self,
+        given: &[OfferSource],
+        actual: &[Property],
+        parameters: &[u8],
+    ) -> Result<(), OfferError> {
+        let is_metered = self.schema.kind == Some(TemplateKind::Metered);
+        let Some(stated) = given.last().and_then(|it| it.unit.as_deref()).filter(|_| is_metered) else { return Ok(()) };
+        let raw = self.schema.decode(parameters).unwrap_or_default();
+        let index = list(&raw["registers"]).len();
+        let Some(prices) = actual.get(index) else { return Ok(()) };
+
+        let field = format!("sources[{index}].unit");
+        let billed = text(&raw["unit"]);
+        let claimed = Property { unit: ucum_of(stated), ..prices.clone() };
+        if !is_price_per(&claimed.unit, billed) {
+            let reason = format!(
+                "{stated:?} is no known unit of prices; write \"1/({billed})\" for whole units of the currency"
+            );
+            return Err(invalid(&field, reason));
+        }
+        if spot_decimals(&claimed, billed) != spot_decimals(prices, billed) {
+            let reason = format!(
+                "the device's model has the unit {:?}; publish the prices that way, and remove this field",
+                prices.unit
+            );
+            return Err(invalid(&field, reason));
+        }
+        Ok(())
     }
 
     pub(super) fn cases<'b>(

@@ -51,6 +51,7 @@ impl OfflineItem {
             check_scales(&plan.sources_of(&given)?, &properties)?;
         }
         let own = plan.item_terms(plan.parameters_of(&given), &properties, &|| Ok(()))?;
+        plan.check_price_unit(sources(file), &properties, &own.parameters)?;
 
         let raw = schema.kind.and(schema.decode(&own.parameters)).unwrap_or_default();
         let limits = Limits {

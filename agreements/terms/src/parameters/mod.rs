@@ -14,7 +14,7 @@ mod tests;
 
 pub(crate) use defaults::{check_price_changes, omit_default_temperatures};
 pub use notation::Scales;
-pub(crate) use notation::{count_decimals, spot_decimals};
+pub(crate) use notation::{count_decimals, is_price_per, spot_decimals};
 
 use crate::{
     Failure, LIMITS, Terms,

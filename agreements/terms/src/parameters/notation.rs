@@ -99,6 +99,13 @@ pub(crate) fn spot_decimals(prices: &Property, unit: &str) -> i32 {
     stated.or_else(|| per("1/(MW.h)")).unwrap_or(-i32::from(prices.exponent))
 }
 
+/// Returns whether a UCUM unit is that of prices per a decimal multiple of `unit`, as `1/(MW.h)` is for `kW.h`.
+pub(crate) fn is_price_per(prices: &str, unit: &str) -> bool {
+    prices.rsplit_once('/').is_some_and(|(money, divisor)| {
+        matches!(money, "" | "1") && places(&format!("1/({unit})"), &format!("1/({divisor})"), 0).is_some()
+    })
+}
+
 impl Notation {
     /// Returns the decimal places and the unit for people. `unit` is the billed one.
     fn scale(&self, scales: Scales<'_>, unit: &str) -> Option<(i32, String)> {

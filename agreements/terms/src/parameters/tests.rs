@@ -156,3 +156,18 @@ fn the_limits_of_spot_prices_in_euros_do_not_cap_another_currency() {
     // 40,000 per MWh are 40 per kWh.
     assert_eq!(spot_bill(&file, "40000").unwrap(), "3840.00");
 }
+
+#[test]
+fn a_unit_of_prices_that_is_not_understood_is_refused() {
+    let bill = |unit: &str, price: &str| {
+        let mut file = spot_offer();
+        file["sources"][1]["unit"] = json!(unit);
+        spot_bill(&file, price)
+    };
+    for (unit, price) in [("1/(kW.h)", "0.10"), ("/(MW.h)", "100"), ("per MWh", "100")] {
+        assert_eq!(bill(unit, price).unwrap(), "9.60", "{unit}");
+    }
+    for unit in ["EUR/kWh", "ct/kW.h", "kWh"] {
+        assert!(bill(unit, "0.10").unwrap_err().starts_with("sources[1].unit: "), "{unit}");
+    }
+}

@@ -102,3 +102,11 @@ fn a_csv_file_has_the_scale_of_the_device() {
         assert!(world.draft("seller").unwrap_err().to_string().contains("\"Cel\" with 2 decimals"));
     }
 }
+
+#[test]
+fn a_unit_of_prices_must_be_that_of_the_device() {
+    let draft = |unit: &str| World::spot().with(json!({"sources.1.unit": unit})).draft("seller");
+    draft("/(MW.h)").unwrap();
+    let error = draft("1/(kW.h)").unwrap_err().to_string();
+    assert!(error.contains("sources[1].unit: the device's model has the unit"), "{error}");
+}

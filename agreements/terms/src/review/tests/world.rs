@@ -99,6 +99,20 @@ impl World {
         Self::new(template).with(serde_json::json!({"period": period}))
     }
 
+    /// Starts with a day of a meter at spot prices, which a second device publishes per MWh.
+    pub fn spot() -> Self {
+        let program = r#"{"model": "urn:m", "format": "Json", "time": {"path": "$.ts", "format": "unix-s"},
+            "observations": [{"property": "urn:m/Energy", "value": "$.wh"},
+                {"property": "urn:m/Price", "value": "$.p"}]}"#;
+        let model = r#"{"iri": "urn:m", "properties": [
+            {"iri": "urn:m/Energy", "kind": "Counter", "unit": "W.h", "exponent": 0, "minimum": 0},
+            {"iri": "urn:m/Price", "unit": "1/(MW.h)", "exponent": -2}]}"#;
+        Self { mapping: document(program, model), ..Self::brief("metered") }.with(serde_json::json!({
+            "sources": [{"device": "meter", "property": "Energy"}, {"device": "market", "property": "Price"}],
+            "parameters.registers.0.spotFactor": "1",
+        }))
+    }
+
     /// Sets members of the offer file by paths such as `parameters.registers.0.label`.
     pub fn with(mut self, changes: Value) -> Self {
         for (path, value) in serde_json::from_value::<BTreeMap<String, Value>>(changes).unwrap() {
