@@ -83,9 +83,13 @@ fn sources(file: &OfferFile) -> &[OfferSource] {
     file.items.first().map(|it| &it.sources).filter(|it| !it.is_empty()).unwrap_or(&file.sources)
 }
 
-fn properties(file: &OfferFile, schema: &Schema) -> Vec<Property> {
+fn first_parameters(file: &OfferFile) -> Value {
     let item = file.items.first().cloned().unwrap_or_default();
-    let parameters = Value::Object(file.parameters.clone().into_iter().chain(item.parameters).collect());
+    Value::Object(file.parameters.clone().into_iter().chain(item.parameters).collect())
+}
+
+fn properties(file: &OfferFile, schema: &Schema) -> Vec<Property> {
+    let parameters = first_parameters(file);
     sources(file).iter().enumerate().map(|(index, it)| assumed(schema.kind, &parameters, index, it)).collect()
 }
 
@@ -96,12 +100,15 @@ fn properties(file: &OfferFile, schema: &Schema) -> Vec<Property> {
 pub fn bill_csv(file: &OfferFile, csv: &str) -> Result<Vec<AgreementBill>, OfferError> {
     let (terms, schema) = terms_of(file)?;
     let currency = named_currency(&file.currency)?;
-    let column = |(it, source): (&Property, &OfferSource)| Column {
+    // Two decimal places suit a price per MWh, but not one per kWh or per cubic meter.
+    let registers = list(&first_parameters(file)["registers"]).len();
+    let is_price = |index: usize| schema.kind == Some(TemplateKind::Metered) && index >= registers;
+    let column = |(index, (it, source)): (usize, (&Property, &OfferSource))| Column {
         kind: schema.kind.map(|_| it.kind),
         decimals: -i32::from(it.exponent),
-        is_assumed: schema.kind.is_none() && source.decimals.is_none(),
+        is_assumed: (schema.kind.is_none() || is_price(index)) && source.decimals.is_none(),
     };
-    let columns: Vec<_> = properties(file, &schema).iter().zip(sources(file)).map(column).collect();
+    let columns: Vec<_> = properties(file, &schema).iter().zip(sources(file)).enumerate().map(column).collect();
     let table = Table::parse(csv, &columns).at("readings")?;
     let rows = table.span().ok_or("the CSV file has none").at("readings")?;
 

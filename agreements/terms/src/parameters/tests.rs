@@ -171,3 +171,13 @@ fn a_unit_of_prices_that_is_not_understood_is_refused() {
         assert!(bill(unit, "0.10").unwrap_err().starts_with("sources[1].unit: "), "{unit}");
     }
 }
+
+#[test]
+fn a_price_in_a_csv_file_is_not_rounded_unasked() {
+    let mut file = spot_offer();
+    file["sources"][1]["unit"] = json!("1/(kW.h)");
+    assert!(spot_bill(&file, "0.1234").unwrap_err().contains("set sources[1].decimals"));
+    file["sources"][1]["decimals"] = json!(4);
+    // 96 kWh at 0.1234 cost 11.8464.
+    assert_eq!(spot_bill(&file, "0.1234").unwrap(), "11.85");
+}
