@@ -64,17 +64,17 @@ library Events {
 
     /// @dev Adds an event at any price from a window up to its end, and returns its quantity.
     function _add(Range memory sum, Window[] memory tariff, uint256 window, Reading reading) private pure returns (int256 value) {
-        (int256 low, int256 high) = Tariffs.extremes(tariff, window, reading.time());
+        Window memory price = Tariffs.merged(tariff, window, reading.time());
         value = reading.value();
-        sum.least += value * low;
-        sum.estimate += value * Math.avg(low, high);
-        sum.most += value * high;
+        sum.least += value * price.low;
+        sum.estimate += value * price.estimate;
+        sum.most += value * price.high;
     }
 
     /// @dev Widens the cost by up to `room`, at any price from a window up to a time.
     function _addMissing(EventLog memory log, Window[] memory tariff, Range memory sum, uint256 window, int256 to, int256 room) private pure {
-        (int256 low, int256 high) = Tariffs.extremes(tariff, window, Math.min(to, log.to));
-        sum.least += room * Math.min(low, 0);
-        sum.most += room * Math.max(high, 0);
+        Window memory price = Tariffs.merged(tariff, window, Math.min(to, log.to));
+        sum.least += room * Math.min(price.low, 0);
+        sum.most += room * Math.max(price.high, 0);
     }
 }

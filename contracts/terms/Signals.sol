@@ -228,7 +228,8 @@ library Signals {
         (uint256 count, int256 time) = (0, signal.start);
         while (_advance(signal, piece)) {
             Window memory window = tariff[count++];
-            (window.end, window.low, window.high) = (time += piece.duration.most, piece.value.least, piece.value.most);
+            window.end = time += piece.duration.most;
+            (window.low, window.estimate, window.high) = (piece.value.least, piece.value.estimate, piece.value.most);
         }
         assembly ("memory-safe") {
             mstore(tariff, count)

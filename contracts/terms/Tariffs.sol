@@ -8,6 +8,7 @@ import {Reading, Readings} from "./Readings.sol";
 struct Window {
     int256 end;
     int256 low;
+    int256 estimate;
     int256 high;
 }
 
@@ -26,7 +27,7 @@ library Tariffs {
     /// @notice Returns a tariff with one price for all time.
     function flat(int256 price) internal pure returns (Window[] memory tariff) {
         tariff = new Window[](1);
-        tariff[0] = Window(type(int256).max, price, price);
+        tariff[0] = Window(type(int256).max, price, price, price);
     }
 
     /// @notice Reverts unless changes start at zero and ascend below a limit.
@@ -52,7 +53,7 @@ library Tariffs {
             Window memory window;
             tariff[count++] = window;
             (window.low, window.end) = lookUp(prices, second, cycleSeconds);
-            window.high = window.low;
+            window.high = window.estimate = window.low;
             from = window.end = Math.min(end, from + window.end - second);
         }
         _truncate(tariff, count);
@@ -60,20 +61,24 @@ library Tariffs {
 
     /// @notice Returns the tariff of published prices up to `to`. Each applies for `slotSeconds` from the time of its reading.
     /// A price that is missing or in conflict can be anything from `floor` to `cap`, which also limit the others.
+    /// Its estimate is the mean of the others, or else as near to zero as the limits allow.
     function spot(Reading[] memory prices, int256 slotSeconds, int256 floor, int256 cap, int256 to) internal pure returns (Window[] memory tariff) {
         tariff = _reserve(2 * prices.length + 1);
         (uint256 count, int256 covered) = (0, 0);
+        (int256 sum, int256 known) = (0, 0);
         for (uint256 i = 0; i < prices.length; i++) {
             Reading reading = prices[i];
             if (reading.has(Readings.CONFLICT)) continue;
             require(reading.time() >= covered, "published prices overlap; lower slotSeconds");
-            if (reading.time() > covered) tariff[count++] = Window(reading.time(), floor, cap);
+            if (reading.time() > covered) tariff[count++] = Window(reading.time(), floor, 0, cap);
             int256 price = Math.clamp(reading.value(), floor, cap);
             covered = reading.time() + slotSeconds;
-            tariff[count++] = Window(covered, price, price);
+            tariff[count++] = Window(covered, price, price, price);
+            (sum, known) = (sum + price, known + 1);
         }
-        if (covered < to) tariff[count++] = Window(to, floor, cap);
+        if (covered < to) tariff[count++] = Window(to, floor, 0, cap);
         _truncate(tariff, count);
+        _estimateUnknown(tariff, known > 0 ? sum / known : Math.clamp(0, floor, cap));
     }
 
     /// @notice Returns the tariff `first + second * factor`, for as long as both last. The factor must not be negative.
@@ -83,7 +88,7 @@ library Tariffs {
         (uint256 count, uint256 i, uint256 j) = (0, 0, 0);
         while (i < first.length && j < second.length) {
             (Window memory a, Window memory b) = (first[i], second[j]);
-            tariff[count++] = Window(Math.min(a.end, b.end), a.low + b.low * factor, a.high + b.high * factor);
+            tariff[count++] = Window(Math.min(a.end, b.end), a.low + b.low * factor, a.estimate + b.estimate * factor, a.high + b.high * factor);
             if (a.end <= b.end) i++;
             if (b.end <= a.end) j++;
         }
@@ -95,13 +100,13 @@ library Tariffs {
         tariff = _reserve(first.length + second.length);
         uint256 count;
         for (; first[count].end < time; count++) tariff[count] = first[count];
-        tariff[count] = Window(time, first[count].low, first[count].high);
+        tariff[count] = merged(first, count, time);
         count++;
         for (uint256 i = 0; i < second.length; i++) if (second[i].end > time) tariff[count++] = second[i];
         _truncate(tariff, count);
     }
 
-    /// @notice Returns the windows from one time to a later one. More than `countMax` become one window with their extremes.
+    /// @notice Returns the windows from one time to a later one. More than `countMax` are `merged`.
     function excerpt(Window[] memory tariff, int256 from, int256 to, uint256 countMax) internal pure returns (Window[] memory result) {
         uint256 first;
         while (tariff[first].end <= from) first++;
@@ -109,18 +114,19 @@ library Tariffs {
         while (tariff[last].end < to) last++;
         result = _reserve(last - first < countMax ? last - first + 1 : 1);
         for (uint256 i = 0; i < result.length; i++) result[i] = tariff[first + i];
-        if (last - first < countMax) return result;
-        (int256 low, int256 high) = extremes(tariff, first, to);
-        result[0] = Window(to, low, high);
+        if (last - first >= countMax) result[0] = merged(tariff, first, to);
     }
 
-    /// @notice Returns the lowest and the highest price from the window at an index up to a time.
-    function extremes(Window[] memory tariff, uint256 index, int256 to) internal pure returns (int256 low, int256 high) {
-        for ((low, high) = (type(int256).max, type(int256).min);; index++) {
+    /// @notice Returns one window for those from an index up to a time. It has their extremes, and the middle of their estimates.
+    function merged(Window[] memory tariff, uint256 index, int256 to) internal pure returns (Window memory result) {
+        (int256 lowest, int256 highest) = (type(int256).max, type(int256).min);
+        for ((result.end, result.low, result.high) = (to, lowest, highest);; index++) {
             Window memory window = tariff[index];
-            (low, high) = (Math.min(low, window.low), Math.max(high, window.high));
+            (result.low, result.high) = (Math.min(result.low, window.low), Math.max(result.high, window.high));
+            (lowest, highest) = (Math.min(lowest, window.estimate), Math.max(highest, window.estimate));
             if (window.end >= to) break;
         }
+        result.estimate = Math.avg(lowest, highest);
     }
 
     /// @notice Returns the value at a time, and the time of the next change or else `last`. Without changes, the value is zero.
@@ -129,6 +135,13 @@ library Tariffs {
         uint256 i = 1;
         while (i < changes.length && changes[i].from <= time) i++;
         return (changes[i - 1].value, i < changes.length ? changes[i].from : last);
+    }
+
+    function _estimateUnknown(Window[] memory tariff, int256 estimate) private pure {
+        for (uint256 i = 0; i < tariff.length; i++) {
+            Window memory window = tariff[i];
+            if (window.low < window.high) window.estimate = estimate;
+        }
     }
 
     /// @dev Allocates an array whose elements must be assigned before they are read. `new` would also allocate a struct for each.

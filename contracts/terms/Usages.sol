@@ -99,7 +99,7 @@ library Usages {
         tally.tariff = tariff;
         if (usage.overbilled.most > 0) {
             Window memory window = tariff[_seek(tally, Math.min(usage.from, usage.to) - 1)];
-            tally.cost = usage.overbilled.times(Range(-window.high, -Math.avg(window.low, window.high), -window.low));
+            tally.cost = usage.overbilled.times(Range(-window.high, -window.estimate, -window.low));
             tally.quantity = -usage.overbilled.estimate;
         }
         int256 known = usage.from;
@@ -259,7 +259,7 @@ library Usages {
                 tally.exact += share * window.low;
                 continue;
             }
-            tally.cost.estimate += share * Math.avg(window.low, window.high);
+            tally.cost.estimate += share * window.estimate;
             if (isGap) continue;
             tally.cost.least += share * window.low;
             tally.cost.most += share * window.high;
@@ -288,7 +288,8 @@ library Usages {
 
     /// @dev Widens the cost by an increase at the lowest and the highest price from the current window up to a time.
     function _addExtremes(Tally memory tally, int256 to, int256 increase, bool mayNotCount) private pure {
-        (int256 low, int256 high) = Tariffs.extremes(tally.tariff, tally.window, to);
+        Window memory price = Tariffs.merged(tally.tariff, tally.window, to);
+        (int256 low, int256 high) = (price.low, price.high);
         if (mayNotCount) (low, high) = (Math.min(low, 0), Math.max(high, 0));
         tally.cost.least += increase * low;
         tally.cost.most += increase * high;

@@ -20,7 +20,7 @@ contract MeteredTerms is ITerms {
     /// @dev Prices are in millionths of the currency's smallest unit.
     int256 private constant PRICE_SCALE = 1e6;
     /// @dev The carry has room for this many registers.
-    uint256 private constant REGISTERS_MAX = 20;
+    uint256 private constant REGISTERS_MAX = 16;
     /// @dev The most windows that the carry keeps of a deferred time, on each side of a change of the prices.
     uint256 private constant CARRIED_WINDOWS_MAX = 4;
 
@@ -71,7 +71,7 @@ contract MeteredTerms is ITerms {
 
     /// @notice Reverts unless the parameters are usable.
     function check(Parameters memory p) public pure {
-        require(p.registers.length > 0 && p.registers.length <= REGISTERS_MAX, "there must be 1 to 20 registers");
+        require(p.registers.length > 0 && p.registers.length <= REGISTERS_MAX, "there must be 1 to 16 registers");
         require(p.countsPerUnit > 0, "countsPerUnit must be positive");
         require(p.cycleSeconds == 1 days || p.cycleSeconds == 1 weeks, "cycleSeconds must be a day or a week");
         require(p.spotSeconds == 0 || (p.spotSeconds > 0 && p.spotFloor < p.spotCap), "spotSeconds must be positive, and spotFloor below spotCap");

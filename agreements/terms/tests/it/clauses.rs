@@ -272,3 +272,25 @@ fn a_declared_change_of_the_key_or_the_meter_loses_nothing() {
     assert_eq!(pay(steady(from), Some(Exchange { last: steady(from), first: 0 })), (4_320, 0));
     assert_eq!(pay(steady(from), None).0, 4_320 - 45, "without the values, a quarter of an hour is unproved");
 }
+
+/// Returns daily bills at spot prices that each apply for a `slot`, such as `15m`.
+fn at_spot_prices(slot: &str, days: u32) -> Agreement {
+    Agreement::metered(json!([{"value": "0"}]), days, |file| {
+        file["parameters"]["spotSeconds"] = json!(slot);
+        file["parameters"]["registers"][0]["spotFactor"] = json!("1");
+        file["sources"] = json!([{"device": "urn:meter"}, {"device": "urn:prices", "unit": "/(MW.h)", "decimals": 2}]);
+    })
+}
+
+#[test]
+fn a_lost_spot_price_is_estimated_at_the_mean_of_the_others() {
+    let amount = |prices| {
+        at_spot_prices("15m", 1).bills(&[regular(START..=START + DAY, 900, steady), prices]).remove(0).bill.amount
+    };
+    let mut prices = regular(START..=START + DAY - 1, 900, |time| if time % 1_800 == 0 { 5_000 } else { 15_000 });
+    prices.drain(40..80);
+    // The day has 86.4 kWh, at 0.10 on average. The lost 36 kWh can have cost -0.50 to 4.00.
+    let lost = amount(prices);
+    assert_eq!([lost.least, lost.estimate, lost.most], [504 - 1_800, 864, 504 + 14_400]);
+    assert_eq!(amount(Vec::new()).estimate, 0);
+}

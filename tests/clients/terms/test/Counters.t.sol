@@ -85,13 +85,14 @@ contract CountersTest is Fixture {
         _expect(_cost("[0, 10, 30, 90]", "[30, -5, 99]"), 10 * 30 - 20 * 5 + 60 * 50);
         _expect(_cost("[0, -1, -1, 90]", "[30, -5, 10]"), -5 * 90, 30 * 35, 30 * 90);
         _expect(_cost("[0, -1, -1, 90]", "[7, 7, 7]"), 7 * 90);
-        _expect(_cost("[0, 0, 20, 21]", "[30, -1]"), -10 * 21, 20 * 21, 50 * 21);
+        _expect(_cost("[0, 0, 20, 21]", "[30, -1]"), -10 * 21, 30 * 21, 50 * 21);
+        _expect(_cost("[0, 0, 20, 21]", "[-1]"), -10 * 21, 0, 50 * 21);
         _expect(_cost("[0, 7]", "[30, -5, 10]"), 210 - 5 * 201, 210, 210 + 10 * 201);
     }
 
     function test_RisingReadingsAreAddedOnlyUpToARolloverANewPriceOrTheEnd() external pure {
         Window[] memory tariff = new Window[](2);
-        (tariff[0], tariff[1]) = (Window(START + 5 hours, 1, 1), Window(START + 9 hours, 1_000, 1_000));
+        (tariff[0], tariff[1]) = (Window(START + 5 hours, 1, 1, 1), Window(START + 9 hours, 1_000, 1_000, 1_000));
         Reading[] memory series = _hourly("[970, 980, 990, 5, 10, 30, 31, 33, 37, 45]");
         (Range memory cost, int256 quantity) = Usages.between(_meter(1_000), series, START, START + 8 hours).cost(tariff);
         _expect(cost, 60 + 7 * 1_000);
