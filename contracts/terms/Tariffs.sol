@@ -62,17 +62,25 @@ library Tariffs {
     /// @notice Returns the tariff of published prices up to `to`. Each applies for `slotSeconds` from the time of its reading.
     /// A price that is missing or in conflict can be anything from `floor` to `cap`, which also limit the others.
     /// Its estimate is the mean of the others, or else as near to zero as the limits allow.
-    function spot(Reading[] memory prices, int256 slotSeconds, int256 floor, int256 cap, int256 to) internal pure returns (Window[] memory tariff) {
+    /// Prices may overlap only outside the time from `from` to `to`, where a market can have other slots.
+    function spot(Reading[] memory prices, int256 slotSeconds, int256 floor, int256 cap, int256 from, int256 to)
+        internal pure returns (Window[] memory tariff)
+    {
         tariff = _reserve(2 * prices.length + 1);
         (uint256 count, int256 covered) = (0, 0);
         (int256 sum, int256 known) = (0, 0);
         for (uint256 i = 0; i < prices.length; i++) {
             Reading reading = prices[i];
             if (reading.has(Readings.CONFLICT)) continue;
-            require(reading.time() >= covered, "published prices overlap; lower slotSeconds");
-            if (reading.time() > covered) tariff[count++] = Window(reading.time(), floor, 0, cap);
+            int256 time = reading.time();
+            if (time > covered) {
+                tariff[count++] = Window(time, floor, 0, cap);
+            } else if (time < covered) {
+                require(time <= from || time >= to, "prices overlap; lower their slot");
+                tariff[count - 1].end = time;
+            }
             int256 price = Math.clamp(reading.value(), floor, cap);
-            covered = reading.time() + slotSeconds;
+            covered = time + slotSeconds;
             tariff[count++] = Window(covered, price, price, price);
             (sum, known) = (sum + price, known + 1);
         }

@@ -98,7 +98,7 @@ contract MeteredTerms is ITerms {
         require(input.series.length == count + (p.spotSeconds > 0 ? 1 : 0), "the sources must be the registers, and then any published prices");
         Progress[] memory all = input.carry.length > 0 ? abi.decode(input.carry, (Progress[])) : new Progress[](count);
         Window[] memory spot;
-        if (p.spotSeconds > 0) spot = Tariffs.spot(input.series[count], p.spotSeconds, p.spotFloor, p.spotCap, input.end);
+        if (p.spotSeconds > 0) spot = Tariffs.spot(input.series[count], p.spotSeconds, p.spotFloor, p.spotCap, input.start, input.end);
 
         bill.add("Standing charge", exactly(Calendar.prorated(input, p.standingCharge) * PRICE_SCALE * p.countsPerUnit));
         for (uint256 i = 0; i < count; i++) {

@@ -294,3 +294,23 @@ fn a_lost_spot_price_is_estimated_at_the_mean_of_the_others() {
     assert_eq!([lost.least, lost.estimate, lost.most], [504 - 1_800, 864, 504 + 14_400]);
     assert_eq!(amount(Vec::new()).estimate, 0);
 }
+
+#[test]
+fn a_market_can_change_its_slot() {
+    let meter = regular(START..=START + 3 * DAY, 900, steady);
+    for [(old, old_step), (new, new_step)] in [[("1h", 3_600), ("15m", 900)], [("15m", 900), ("1h", 3_600)]] {
+        for change in [START + DAY, START + 30 * HOUR] {
+            let mut prices = regular(START..=START + 3 * DAY, 900, |_| 10_000);
+            prices.retain(|it| {
+                let time = it.time_ms / 1_000;
+                time % if time < change { old_step } else { new_step } == 0
+            });
+            let mut agreement = at_spot_prices(old, 3);
+            agreement.change_at(change, &at_spot_prices(new, 3));
+            for evidence in agreement.bills(&[meter.clone(), prices]) {
+                let amount = evidence.bill.amount;
+                assert_eq!([amount.least, amount.most], [864, 864], "{old} {change}");
+            }
+        }
+    }
+}

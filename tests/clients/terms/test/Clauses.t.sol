@@ -79,7 +79,7 @@ contract ClausesTest is Fixture {
         // The price falls from 30 to 10 after two hours. The second session ends an hour later.
         EventLog memory log = _log(_hourly("[0, 10, -1, 20]"), 3 hours);
         log.series[2] = Readings.pack(START + 3 hours, 20, 0);
-        Window[] memory tariff = Tariffs.spot(_hourly("[30, 30, 10]"), 1 hours, 0, 50, START + 3 hours);
+        Window[] memory tariff = Tariffs.spot(_hourly("[30, 30, 10]"), 1 hours, 0, 50, START, START + 3 hours);
         (Range memory cost,) = log.cost(tariff);
         _expect(cost, 10 * 30 + 20 * 10);
         // If a session can take one second longer, it can have begun at the higher price.
@@ -110,7 +110,7 @@ contract ClausesTest is Fixture {
         Spells memory spells = _signal(values, 11 hours).spells(3, 9, 90 minutes);
         (all[0], all[1], all[2]) = (spells.count, spells.longestSeconds, spells.excessSeconds);
         (all[3], all[4]) = _signal(values, 11 hours).extremes();
-        (all[5],) = _log(values, 10.5 hours).cost(Tariffs.spot(_regular(START, START + 12 hours, 2 hours, -5, 2), 2 hours, -9, 9, 0));
+        (all[5],) = _log(values, 10.5 hours).cost(Tariffs.spot(_regular(START, START + 12 hours, 2 hours, -5, 2), 2 hours, -9, 9, 0, 0));
         (all[6], all[7]) = (_usage(totals, 11 hours).peak(100 minutes), _usage(totals, 11 hours).intervals(40 minutes)[7]);
         Signal memory total = Signal(totals, Sensor(1 hours, 0, 0, 0, 2000), START, exactly(START + 11 hours));
         all[8] = Signals.secondsOfBoth(Condition(_signal(values, 11 hours), 3, 7), Condition(total, 100, 400));

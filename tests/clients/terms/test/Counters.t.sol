@@ -22,7 +22,7 @@ contract CountersTest is Fixture {
 
     function _cost(string memory readings, string memory prices) private pure returns (Range memory cost) {
         int256 end = START + 3 hours;
-        (cost,) = Usages.between(_meter(0), _hourly(readings), START, end).cost(Tariffs.spot(_hourly(prices), 1 hours, -10, 50, end));
+        (cost,) = Usages.between(_meter(0), _hourly(readings), START, end).cost(Tariffs.spot(_hourly(prices), 1 hours, -10, 50, START, end));
     }
 
     function test_OnlyPlausibleIncreasesCount() external view {

@@ -73,7 +73,7 @@ contract LossesTest is Fixture {
         Usage memory usage = Usages.between(meter, series, START, END);
         all[0] = usage.quantity();
         (all[1],) = usage.cost(Calendar.dailyHours(_period("", 1 days, 0), 6 hours, 22 hours));
-        (all[2],) = usage.cost(Tariffs.spot(_regular(START, END, 15 minutes, 1_000, 7), 15 minutes, 0, 9_000, END));
+        (all[2],) = usage.cost(Tariffs.spot(_regular(START, END, 15 minutes, 1_000, 7), 15 minutes, 0, 9_000, START, END));
         all[3] = usage.peak(15 minutes);
         all[4] = Ranges.percentile(usage.intervals(1 hours), 95);
         Baseline memory baseline;
