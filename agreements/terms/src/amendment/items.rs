@@ -5,7 +5,7 @@ use super::{
 };
 use crate::{
     Carry, Input, PARTS_MAX, Period,
-    money::parse_decimal,
+    money::{parse_decimal, ucum_of},
     offer::{At, Description, Drafter, ItemTerms, OfferError, account, invalid, properties_of, resolve_source},
     parameters::{TemplateKind, check_price_changes, omit_default_temperatures},
     templates,
@@ -401,7 +401,7 @@ impl AmendmentDraft<'_> {
         }
         Drafter::check_item(given, &wanted)?;
         let mut sources = Vec::new();
-        for (index, source) in wanted.into_iter().enumerate() {
+        for (index, source) in wanted.iter().cloned().enumerate() {
             let source = OfferSource { device: source.device.clone().or(given.device.clone()), ..source };
             let (source, device) = drafters.given.source(index, &source)?;
             sources.push(source);
@@ -422,6 +422,7 @@ impl AmendmentDraft<'_> {
             ..model.clone()
         };
         set_changes(&mut item, changes, time);
+        drafters.given.check_price_unit(&wanted, &item.sources, &item.parameters)?;
 
         let terms = drafters.given.terms(&drafters.given.written(&item.parameters, &item.sources)?, &item.sources)?;
         self.offer.maxReadings = self.offer.maxReadings.saturating_add(terms.readings);
@@ -472,6 +473,10 @@ impl AmendmentDraft<'_> {
         let before = self.property(old)?.as_ref().map(scale);
         let property = self.property(&next)?.filter(|property| Some(scale(property)) == before);
         let property = property.ok_or("the property must have the same unit and scale as the old one").at("to")?;
+        if replacement.to.unit.as_deref().is_some_and(|unit| ucum_of(unit) != property.unit) {
+            let reason = format!("it converts nothing, and the device's model has {:?}; remove it", property.unit);
+            return Err(invalid("to.unit", reason));
+        }
         let value = |field: &str, text: &str| {
             i128::try_from(parse_decimal(text, -i32::from(property.exponent)).at(field)?).at(field)
         };

@@ -530,3 +530,15 @@ fn a_future_price_stays_for_an_item_that_starts_after_it() {
     deal.amend(json!({"from": "+10h", "items": [1], "parameters": day_price("0.45")}));
     assert_eq!([deal.prices(0, 30), deal.prices(1, 30)], [["11", "0.5"], ["11", "0.45"]]);
 }
+
+#[test]
+fn a_new_price_feed_has_the_unit_of_its_model() {
+    let deal = Deal::of(World::spot());
+    let feed = |unit: &str| json!({"device": "urn:market-2", "property": "Price", "unit": unit});
+    let replace = |unit: &str| json!({"replace": [{"source": 1, "to": feed(unit)}]});
+    let add = |unit: &str| json!({"add": [{"sources": [{"device": "urn:flat-2", "property": "Energy"}, feed(unit)]}]});
+    deal.draft(replace("1/(MW.h)")).unwrap();
+    deal.draft(add("1/(MW.h)")).unwrap();
+    deal.refuses(replace("1/(kW.h)"), "replace[0].to.unit");
+    deal.refuses(add("1/(kW.h)"), "add[0].sources[1].unit");
+}

@@ -64,7 +64,7 @@ impl<'a> Drafter<'a> {
         }
 
         let own = self.terms(&self.plan.parameters_of(given), &sources)?;
-        self.plan.check_price_unit(&named, &self.properties(&sources)?, &own.parameters)?;
+        self.check_price_unit(&named, &sources, &own.parameters)?;
         let name = given.name.clone().or(given.device.clone()).unwrap_or_default();
         let item = Item { name, sources, ..self.plan.item(&own) };
         Ok(DraftedItem { item, devices, readings: own.readings, margin: own.margin })
@@ -85,6 +85,16 @@ impl<'a> Drafter<'a> {
             return Err(invalid("device", format!("no source would read {device}; remove `device` from the sources")));
         }
         Ok(())
+    }
+
+    /// Checks that published prices are billed in the `unit` that the `named` sources state.
+    pub(crate) fn check_price_unit(
+        &self,
+        named: &[OfferSource],
+        sources: &[Source],
+        parameters: &[u8],
+    ) -> Result<(), OfferError> {
+        self.plan.check_price_unit(named, &self.properties(sources)?, parameters)
     }
 
     /// Resolves the source at an index of an item. If it names no property, a template chooses one.
