@@ -7,7 +7,7 @@ use crate::{
     Carry, Input, PARTS_MAX, Period,
     money::{parse_decimal, ucum_of},
     offer::{At, Description, Drafter, ItemTerms, OfferError, account, invalid, properties_of, resolve_source},
-    parameters::{TemplateKind, check_price_changes, omit_default_temperatures},
+    parameters::{Schema, TemplateKind, check_price_changes, omit_default_temperatures},
     templates,
 };
 use alloy_primitives::{B256, Bytes};
@@ -457,6 +457,9 @@ impl AmendmentDraft<'_> {
         let time = self.effective_time(self.current.state.billedUntil)?;
         let index = self.find_item("item", replacement.item.as_ref())?;
         let item = &self.annex.items[index];
+        // A source serves after its time, but a price that is published for that very time belongs to what follows.
+        let is_feed = self.is_price_feed(item, replacement.source as usize)?;
+        let time = if is_feed && time > self.current.state.billedUntil.max(item.from) { time - 1 } else { time };
         let unknown = || invalid("source", format!("the item has only {} sources", item.sources.len()));
         let old = source_before(item, replacement.source as usize, time).ok_or_else(unknown)?;
         if time < item.from || (item.until != 0 && time >= item.until) {
@@ -499,6 +502,12 @@ impl AmendmentDraft<'_> {
         }
         self.changes_bills_after(time);
         Ok(())
+    }
+
+    /// Returns whether the source at an index has the published prices of a meter.
+    fn is_price_feed(&self, item: &Item, index: usize) -> Result<bool, OfferError> {
+        let Some(template) = templates::by_code_hash(self.current.offer.termsHash) else { return Ok(false) };
+        Ok(template.name == "metered" && index == Schema::of_template(template)?.register_count(&item.parameters))
     }
 
     /// Returns a source that takes the property and the subject from an old one, unless it names its own.

@@ -542,3 +542,12 @@ fn a_new_price_feed_has_the_unit_of_its_model() {
     deal.refuses(replace("1/(kW.h)"), "replace[0].to.unit");
     deal.refuses(add("1/(kW.h)"), "add[0].sources[1].unit");
 }
+
+#[test]
+fn a_new_price_feed_serves_the_slot_that_starts_at_its_time() {
+    let mut deal = Deal::of(World::spot());
+    deal.amend(json!({"from": "+2h", "replace": [{"source": 1, "to": {"device": "urn:market-2"}}]}));
+    deal.amend(exchange("+2h", "urn:meter-2"));
+    let times = Vec::from_iter(deal.annex.items[0].sourceChanges.iter().map(|it| (it.source, it.time)));
+    assert_eq!(times, [(1, NOW + 2 * HOUR - 1), (0, NOW + 2 * HOUR)]);
+}
