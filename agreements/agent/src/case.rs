@@ -128,6 +128,8 @@ impl From<&Evaluation> for Computed {
 struct Billing {
     conditions: Option<Conditions>,
     computed: Option<Computed>,
+    /// The hash of a statement of the other party, and the result of billing at its block if that is equal.
+    reproduced: Option<(B256, Option<Computed>)>,
     /// Whether readings have arrived since the last evaluation began.
     is_stale: bool,
     /// The agreement as of an evaluation that lacks batches. A retry at the head could always lack the newest one.
@@ -847,6 +849,10 @@ impl Case<'_> {
                 self.plan.watch_from = self.plan.watch_from.max(self.now + sending_seconds);
                 self.plan.states_first = own.is_zero() && others.is_zero();
                 self.state(*speaker, Stage::Open, computed)?;
+            } else if open(&computed).may_follow()
+                && let Some(theirs) = self.reproduce(record, [speaker.account, other], &computed.statement)?
+            {
+                self.state(*speaker, Stage::Open, theirs)?;
             }
         }
 
@@ -856,6 +862,33 @@ impl Case<'_> {
             self.task.memory.billing.is_stale = true;
         }
         Ok(())
+    }
+
+    /// Returns the other party's statement, if it is true for a later block than the party's own and has the `current` amounts.
+    ///
+    /// In a large fleet, each block brings another neighbor, so two agents that bill at their newest blocks may never meet.
+    fn reproduce(
+        &mut self,
+        record: &PeriodRecord,
+        [party, other]: [Address; 2],
+        current: &Statement,
+    ) -> Result<Option<Computed>> {
+        let Some((_, own_block)) = record.latest_statement(party) else { return Ok(None) };
+        let Some((theirs, block)) = record.latest_statement(other) else { return Ok(None) };
+        if block <= own_block || *theirs != (Statement { bills: theirs.bills, ..current.clone() }) {
+            return Ok(None);
+        }
+
+        let hash = theirs.statement_hash();
+        if let Some((_, known)) = self.task.memory.billing.reproduced.as_ref().filter(|(tried, _)| *tried == hash) {
+            return Ok(known.clone());
+        }
+        let agreement = self.agreement;
+        let evaluation = self.evaluate(agreement, EvaluationOptions { block: Some(block), ..Default::default() })?;
+        let is_equal = evaluation.statement == *theirs;
+        let found = if is_equal { Some(self.store(agreement, evaluation)?) } else { None };
+        self.task.memory.billing.reproduced = Some((hash, found.clone()));
+        Ok(found)
     }
 
     fn state_closed(&mut self, record: &PeriodRecord, parties: &[Speaker], arbiters: &[Speaker]) -> Result<()> {
@@ -956,17 +989,22 @@ impl Case<'_> {
             }
         }
 
-        let mut evaluation = result?;
+        let evaluation = result?;
         self.context.private.release_evidence(agreement.id);
         let mut computed = Computed::from(&evaluation);
         if should_state(&computed) {
-            if self.context.lease(agreement, agreement.hash)? {
-                evaluation.drop_inputs();
-            }
-            self.context.agreements.store(&snapshot, &evaluation)?;
-            computed.stored_at = Some(Instant::now());
+            computed = self.store(&snapshot, evaluation)?;
         }
         Ok(self.task.memory.billing.computed.insert(computed).clone())
+    }
+
+    /// Stores the bills of an evaluation of `snapshot`, so that it can be stated.
+    fn store(&self, snapshot: &Agreement, mut evaluation: Evaluation) -> Result<Computed> {
+        if self.context.lease(self.agreement, self.agreement.hash)? {
+            evaluation.drop_inputs();
+        }
+        self.context.agreements.store(snapshot, &evaluation)?;
+        Ok(Computed { stored_at: Some(Instant::now()), ..Computed::from(&evaluation) })
     }
 
     /// Asks for all that the period's bills can read of the owners that have reached their quota. An evaluation reports

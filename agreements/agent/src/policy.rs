@@ -144,6 +144,12 @@ impl OpenPeriod {
         let is_useful = self.own.is_zero() || (self.own != self.computed && can_meet);
         self.is_due() && !self.is_held && self.remaining > 0 && is_useful
     }
+
+    /// Returns whether the party may replace its statement with the other party's, if that is true for its block.
+    pub(crate) fn may_follow(&self) -> bool {
+        let has_both = !self.own.is_zero() && !self.others.is_zero();
+        self.has_ended && !self.is_held && self.remaining > 0 && has_both
+    }
 }
 
 #[cfg(test)]

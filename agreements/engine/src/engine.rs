@@ -55,6 +55,8 @@ pub struct EvaluationOptions {
     pub allows_missing: bool,
     /// Whether to trust the log index, which is faster. The result must not be stated.
     pub is_preview: bool,
+    /// An earlier block after which no readings count.
+    pub block: Option<u64>,
     /// The time at which to give up.
     pub deadline: Option<Instant>,
 }
@@ -277,7 +279,7 @@ impl Agreements {
         let deadline = Deadline(options.deadline);
         let lookup = if options.is_preview { Lookup::Indexed } else { Lookup::Verified };
         let evaluator = Evaluator { deadline, lookup, ..Evaluator::of(self, agreement, period, &annex, &terms)? };
-        let block = agreement.readings_block(period)?;
+        let block = agreement.readings_block(period)?.min(options.block.unwrap_or(u64::MAX));
         let mut times = agreement.period(period);
         times.is_last |= agreement.time < times.end;
         let history = History { agreement, evaluator };

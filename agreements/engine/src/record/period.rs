@@ -1,9 +1,9 @@
 //! The history of one period.
-use crate::logs::Logged;
-use alloy_primitives::Bytes;
+use crate::{basis::Basis, logs::Logged};
+use alloy_primitives::{Address, Bytes};
 use pervade_contracts::agreements::{
     IAgreements::{Decided, Settled, Stated},
-    PeriodState, Stage,
+    PeriodState, Stage, Statement,
 };
 
 /// What has happened in one period.
@@ -26,6 +26,12 @@ pub struct PeriodRecord {
 impl PeriodRecord {
     pub(super) const fn new(state: PeriodState) -> Self {
         Self { state, deadline: None, stated: Vec::new(), decided: None, settled: None, ruling_basis: None }
+    }
+
+    /// Returns a party's latest statement, and the last block whose readings it claims to count.
+    pub fn latest_statement(&self, party: Address) -> Option<(&Statement, u64)> {
+        let stated = self.stated.iter().rfind(|it| it.account == party)?;
+        Some((&stated.statement, Basis::from_bytes(&stated.basis)?.block))
     }
 
     /// Returns whether the logs of its decision and its settlement have been found, if the state shows them.

@@ -8,12 +8,12 @@ use crate::private::{
     Steps,
     network::{CALL_TIME, Member, now},
 };
-use alloy_primitives::{Bytes, U256};
+use alloy_primitives::{B256, Bytes, U256};
 use eyre::{ContextCompat, ensure};
 use pervade_contracts::agreements::{
-    Decider,
-    IAgreements::{Ruled, Settled, Stated},
-    Phase, Stage,
+    AGREEMENTS_ADDRESS, Decider,
+    IAgreements::{Ruled, Settled, Stated, stateCall},
+    Phase, Stage, Statement,
 };
 use pervade_rpc_types::EventPage;
 use pervade_tests::{
@@ -120,6 +120,53 @@ async fn long_readings_cause_no_bills_while_a_statement_awaits_its_answer() -> e
         let more = metric(&node, "pervade_agreements_evaluations_total").await? - evaluations;
         ensure!(more <= 1.0, "the readings have caused {more} evaluations");
         Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_an_agent_joins_a_true_statement_from_a_later_block() -> eyre::Result<()> {
+    Steps::in_directory(async |root, _| {
+        let (node, market) = start_node(root, &[]).await?;
+        let meter = market.device(&market.north, Public).await?;
+        let row = |it: i64| Row { sequence: it as u64, second: 900 * it, watt_hours: 1_000 * it, ..Row::default() };
+        let registers = json!([{ "counter": { "maxPerHour": "43" }, "prices": [{ "value": "0.30" }] }]);
+        let file = meter.offer("metered", &["energy"], json!({ "registers": registers }));
+        let file = invoiced(with(file, json!({ "responseTime": "1s" })));
+
+        // The period ends with the reading 16. Each later one changes the root of the bills, but not their amount.
+        meter.report(&Vec::from_iter((0..=17).map(row))).await?;
+        let deal = Deal::agree([&market.north, &market.south], file.clone()).await?;
+        let own = deal.wait_for(|_: &Stated| true).await?;
+        // The customer has no agent, so it takes its statement from an agreement with the same item.
+        meter.report(&[row(18)]).await?;
+        let twin = Deal::agree(market.honest(), file).await?;
+        let Stated { statement, basis, .. } = twin.wait_for(|_: &Stated| true).await?;
+        ensure!(statement.bills != own.statement.bills, "the reading has changed nothing");
+        meter.report(&[row(19)]).await?;
+
+        let state = async |statement: Statement| {
+            let party = market.south.address();
+            let offer = deal.offer.clone();
+            let call = stateCall { offer, period: 0, party, stage: Stage::Open, statement, basis: basis.clone() };
+            market.south.send(AGREEMENTS_ADDRESS, &call, U256::ZERO).await
+        };
+        twin.amounts().await?;
+        let evaluations = metric(&node, "pervade_agreements_evaluations_total").await?;
+        state(Statement { bills: B256::repeat_byte(1), ..statement.clone() }).await?;
+        // The agent bills at its newest block, and then at that of the false statement.
+        eventually(async || {
+            let count = metric(&node, "pervade_agreements_evaluations_total").await?;
+            ensure!(count >= evaluations + 2.0, "the agent has not checked the statement");
+            Ok(())
+        })
+        .await?;
+        state(statement.clone()).await?;
+
+        deal.expect(&[480], Decider::Parties).await?;
+        let last = deal.events::<Stated>().await?.pop().wrap_err("no statement")?;
+        ensure!((last.account, last.statement) == (market.north.address(), statement), "another statement has won");
+        documents(&market.north, deal.id).await.map(drop)
     })
     .await
 }
