@@ -59,7 +59,7 @@ async fn slow_network_upgrades_by_vote_under_load() -> eyre::Result<()> {
     wait_for_proposal(&cluster, WITH_SIGNER).await?;
     let text = pervade(&["status", "--rpc", cluster.node(0).rpc.url()])?;
     ensure!(text.contains("power 3 of 4 is ready"), "{text}");
-    let unready = format!("{:#x}", cluster.signer(WITH_SIGNER)?.address());
+    let unready = format!("{:#x}", cluster.voter(WITH_SIGNER)?.address());
     let verdict = format!("NOT READY for version {NEXT}");
     ensure!(text.lines().any(|line| line.contains(&unready) && line.contains(&verdict)), "{text}");
     wait_until("the warning", async || Ok(fifth.log().contains("scheduled a protocol version that this build")))
