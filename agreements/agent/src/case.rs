@@ -22,7 +22,7 @@ use pervade_agreements::{
     sources_of,
 };
 use pervade_contracts::agreements::{
-    AGREEMENTS_ADDRESS, Annex,
+    AGREEMENTS_ADDRESS, Amount, Annex,
     IAgreements::{declineCall, proceedCall, ruleCall, settleByDefaultCall, stateCall, statementOfCall},
     Offer, Phase, SharedStream, Source, Stage, Statement,
 };
@@ -99,6 +99,7 @@ struct Conditions {
 #[derive(Clone)]
 struct Computed {
     statement: Statement,
+    amounts: Vec<Amount>,
     basis: Bytes,
     /// The last block whose readings count.
     block: u64,
@@ -114,6 +115,7 @@ impl From<&Evaluation> for Computed {
         let basis = evaluation.basis.clone();
         Self {
             statement,
+            amounts: evaluation.amounts.clone(),
             basis,
             block: evaluation.block,
             has_all_neighbors: evaluation.has_all_neighbors,
@@ -850,7 +852,7 @@ impl Case<'_> {
                 self.plan.states_first = own.is_zero() && others.is_zero();
                 self.state(*speaker, Stage::Open, computed)?;
             } else if open(&computed).may_follow()
-                && let Some(theirs) = self.reproduce(record, [speaker.account, other], &computed.statement)?
+                && let Some(theirs) = self.reproduce(record, [speaker.account, other], &computed)?
             {
                 self.state(*speaker, Stage::Open, theirs)?;
             }
@@ -871,11 +873,11 @@ impl Case<'_> {
         &mut self,
         record: &PeriodRecord,
         [party, other]: [Address; 2],
-        current: &Statement,
+        current: &Computed,
     ) -> Result<Option<Computed>> {
         let Some((_, own_block)) = record.latest_statement(party) else { return Ok(None) };
         let Some((theirs, block)) = record.latest_statement(other) else { return Ok(None) };
-        if block <= own_block || *theirs != (Statement { bills: theirs.bills, ..current.clone() }) {
+        if block <= own_block || *theirs != (Statement { bills: theirs.bills, ..current.statement.clone() }) {
             return Ok(None);
         }
 
@@ -885,7 +887,8 @@ impl Case<'_> {
         }
         let agreement = self.agreement;
         let evaluation = self.evaluate(agreement, EvaluationOptions { block: Some(block), ..Default::default() })?;
-        let is_equal = evaluation.statement == *theirs;
+        // A confidential statement hides its amounts, so the other party could otherwise pick the block that suits it.
+        let is_equal = evaluation.statement == *theirs && evaluation.amounts == current.amounts;
         let found = if is_equal { Some(self.store(agreement, evaluation)?) } else { None };
         self.task.memory.billing.reproduced = Some((hash, found.clone()));
         Ok(found)

@@ -14,7 +14,7 @@ use alloy_primitives::{Address, B256, Bytes};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::ChainSpec;
 use pervade_contracts::agreements::{
-    AGREEMENTS_ADDRESS, Annex, IAgreements::periodOfCall, Offer, Phase, Stage, Statement,
+    AGREEMENTS_ADDRESS, Amount, Annex, IAgreements::periodOfCall, Offer, Phase, Stage, Statement,
 };
 use pervade_history::{HistoryStores, private::latest_state};
 use pervade_storage::Storage;
@@ -70,6 +70,8 @@ pub struct Evaluation {
     pub block: u64,
     /// The statement.
     pub statement: Statement,
+    /// The amounts of each payee, which a confidential statement leaves out.
+    pub amounts: Vec<Amount>,
     /// The argument `basis` of `state` and `rule`.
     pub basis: Bytes,
     /// Whether each source has all of its neighbors after the period, so that only late readings can change the bills.
@@ -392,6 +394,7 @@ fn evaluation(history: &History<'_>, period: u16, times: Period, basis: &Basis) 
         period,
         block: basis.block,
         statement: records.bills.statement(evaluator.offer).map_err(invalid)?,
+        amounts: records.bills.amounts(evaluator.offer.payees.len()).map_err(invalid)?,
         basis: basis.to_bytes(),
         has_all_neighbors,
         awaited,
