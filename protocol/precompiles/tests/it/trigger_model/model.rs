@@ -238,7 +238,8 @@ impl Model {
         let resolution = t.interval.min(t.duration);
         let resolution = if t.thing == self.ids.fleet { resolution.max(1) } else { 1 };
         let shift = u64::from(u32::from_be_bytes(*reading.thing.first_chunk().unwrap()));
-        let last_heard = (s.now..s.now + resolution).find(|time| (time + shift).is_multiple_of(resolution));
+        let now = s.now.max(t.startTime);
+        let last_heard = (now..now + resolution).find(|time| (time + shift).is_multiple_of(resolution));
         let previous = s.subjects.insert(key, Subject { last_heard, ..Subject::default() });
         let ((_, subject), previous) = placeholder.or(previous.map(|previous| (key, previous)))?;
         previous.is_silent.then_some(Firing { kind: FiringKind::Cleared, subject, ..reading })

@@ -63,7 +63,10 @@ impl Monitor {
     }
 
     /// Records a reading. Returns the time to set a timer for, unless the subject has one.
+    ///
+    /// A fast clock's reading can arrive before `startTime`. It counts from there, so that no deadline precedes its timer.
     pub(crate) fn report(&mut self, config: &Trigger, thing: B256, now: u64) -> Option<u64> {
+        let now = now.max(config.startTime);
         let is_on_fleet = thing != config.thing;
         let has_timer = matches!(self.phase, Phase::Watching | Phase::Canceled);
         self.phase = Phase::Watching;

@@ -365,3 +365,12 @@ fn normal_backlog_gives_a_notice_for_a_short_run_only_while_that_can_still_fire(
         assert_eq!(kinds(&world.deliver()), expected, "{live:?}, {second}");
     }
 }
+
+#[test]
+fn silence_after_a_fast_clock_counts_from_the_start_time() {
+    let mut world = with_tolerant_clock();
+    world.create(Trigger { duration: 60, startTime: START + 20, ..world.on_temperature(TriggerKind::Silence) });
+    world.report(&[(START - EPOCH + 25, 4)]);
+    assert_eq!(world.wait(79), []);
+    assert_eq!(Vec::from_iter(world.wait(1).iter().map(|it| it.timeMs)), [(START + 80) * 1_000]);
+}
