@@ -214,8 +214,7 @@ fn fence(
     if let Some(stray) = fence.take_stray(frame, fix, side)? {
         batch.add_backlog(thing, stray.time_ms);
     }
-    let crossings = fence.step(frame, fix, side)?;
-    fence.newest_ms = reading.present_ms(frame).unwrap_or(fence.newest_ms);
+    let crossings = fence.step(frame, fix, reading.present_ms(frame), side)?;
     fence.store(frame, slot)?;
     let firings = crossings.into_iter().map(|(kind, fix)| firing_of(kind, thing, &fix.reading(reading.subject)));
     Ok(Effects { firings: firings.collect(), timer: fence.deadline(), search: None })

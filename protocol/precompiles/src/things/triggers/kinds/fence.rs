@@ -43,7 +43,7 @@ pub(crate) type Crossing = (FiringKind, Fix);
 pub(crate) struct Fence {
     pub(crate) newest_ms: u64,
     pub(crate) is_inside: bool,
-    /// The time of the fix that has last changed `is_inside`.
+    /// The time of the fix that has last changed `is_inside`. A fix from the future counts as no later than the newest.
     crossed_ms: u64,
     /// Whether any stay has ended.
     has_left: bool,
@@ -121,7 +121,8 @@ impl Fence {
     /// Returns whether a fix repeats the newest one, so that it says nothing about a stay or a jump.
     pub(crate) fn is_duplicate(self, fix: Fix) -> bool {
         let newest = self.jump.map(|(jump, _)| jump.position).or(self.recent[0]);
-        fix.time_ms == self.newest_ms && newest == Some(fix.position)
+        let repeats_jump = self.jump.is_some_and(|(jump, _)| jump == fix);
+        repeats_jump || (fix.time_ms == self.newest_ms && newest == Some(fix.position))
     }
 
     /// Removes and returns the jump if the next fix, on `side` of the fence, is back at the parked position.
@@ -131,14 +132,23 @@ impl Fence {
     }
 
     /// Evaluates a fix that has arrived in order and lies on `side` of the fence, after [`Self::take_stray`].
-    pub(crate) fn step(&mut self, frame: &mut Frame<'_>, fix: Fix, side: Side) -> Result<Vec<Crossing>> {
+    /// `present_ms` is its time, unless that is in the future.
+    pub(crate) fn step(
+        &mut self,
+        frame: &mut Frame<'_>,
+        fix: Fix,
+        present_ms: Option<u64>,
+        side: Side,
+    ) -> Result<Vec<Crossing>> {
         let mut crossings = Vec::new();
         if let Some((jump, _)) = self.jump.take() {
             crossings.push(self.cross(jump));
         }
+        let pause_seconds = fix.time_ms.saturating_sub(self.newest_ms) / 1_000;
+        self.newest_ms = present_ms.unwrap_or(self.newest_ms);
         if !self.is_crossed_by(side) {
             self.recent = [Some(fix.position), self.recent[0]];
-        } else if let Some(deadline) = self.deadline_if_stray(frame, fix)? {
+        } else if let Some(deadline) = self.deadline_if_stray(frame, fix, pause_seconds)? {
             self.jump = Some((fix, deadline));
         } else {
             crossings.push(self.cross(fix));
@@ -159,17 +169,17 @@ impl Fence {
     fn cross(&mut self, fix: Fix) -> Crossing {
         self.has_left |= self.is_inside;
         self.is_inside = !self.is_inside;
-        let seconds = fix.time_ms.saturating_sub(self.crossed_ms) / 1_000;
+        let time_ms = fix.time_ms.min(self.newest_ms);
+        let seconds = time_ms.saturating_sub(self.crossed_ms) / 1_000;
         self.away_seconds = if self.is_inside && self.has_left { seconds.min(AWAY_SECONDS_MAX) } else { 0 };
-        self.crossed_ms = fix.time_ms;
+        self.crossed_ms = time_ms;
         self.recent = [Some(fix.position), self.recent[0]];
         (if self.is_inside { FiringKind::Triggered } else { FiringKind::Cleared }, fix)
     }
 
     /// Returns the Unix second until which a crossing waits for the next fix, if it is a parked tracker's jump.
-    fn deadline_if_stray(self, frame: &mut Frame<'_>, fix: Fix) -> Result<Option<u64>> {
+    fn deadline_if_stray(self, frame: &mut Frame<'_>, fix: Fix, pause_seconds: u64) -> Result<Option<u64>> {
         let limits = &frame.rules().limits;
-        let pause_seconds = fix.time_ms.saturating_sub(self.newest_ms) / 1_000;
         let wait_seconds = pause_seconds.saturating_mul(2).max(limits.stray_wait_seconds_min);
         // A tracker that reports this rarely can make a real round trip between two fixes.
         let Some(spot) = self.recent[0].filter(|_| wait_seconds <= limits.stray_wait_seconds_max) else {

@@ -374,3 +374,31 @@ fn silence_after_a_fast_clock_counts_from_the_start_time() {
     assert_eq!(world.wait(79), []);
     assert_eq!(Vec::from_iter(world.wait(1).iter().map(|it| it.timeMs)), [(START + 80) * 1_000]);
 }
+
+/// Returns the kinds of the calls for fixes at these seconds, inside or outside a circle.
+fn fence_calls(fixes: &[(u64, bool)]) -> Vec<FiringKind> {
+    let mut world = with_tolerant_clock();
+    let thing = world.thing;
+    world.create(Trigger {
+        area: vec![position(52.0, 13.0)],
+        radiusMeters: 200,
+        ..world.on_thing(TriggerKind::Geofence)
+    });
+    let send =
+        |&(second, is_inside): &(u64, bool)| world.move_to(thing, second, if is_inside { 52.0 } else { 52.1 }, 13.0);
+    kinds(&Vec::from_iter(fixes.iter().flat_map(send)))
+}
+
+#[test]
+fn entry_from_the_future_hides_no_late_exit() {
+    let calls = fence_calls(&[(0, false), (START - EPOCH + 300, true), (120, true), (60, false)]);
+    assert_eq!(calls, [FiringKind::Triggered, FiringKind::Cleared]);
+}
+
+#[test]
+fn stray_fix_from_the_future_is_not_confirmed_by_its_duplicate() {
+    let now = START - EPOCH;
+    let calls =
+        fence_calls(&[(now - 120, false), (now - 60, false), (now + 300, true), (now + 300, true), (now, false)]);
+    assert_eq!(calls, [FiringKind::Backlog]);
+}
