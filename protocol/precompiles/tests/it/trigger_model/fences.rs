@@ -3,6 +3,8 @@ use pervade_contracts::IThings::{Firing, FiringKind};
 
 /// The shortest wait for the fix after a jump, in seconds. The histories end or are drawn again before it has passed.
 pub const WAIT_SECONDS: u64 = 60;
+/// The longest pause after which a crossing can be a jump, in seconds.
+const PAUSE_SECONDS_MAX: u64 = 5_400;
 
 #[derive(Default)]
 pub struct Fence {
@@ -32,39 +34,45 @@ impl Fence {
         }
     }
 
-    /// Evaluates a fix in time order. `is_inside` is `None` in the margin.
+    /// Evaluates a fix in time order. `is_inside` is `None` in the margin. The two times are the newest ones before and
+    /// after the fix, which do not count a fix from the future.
     pub fn receive(
         &mut self,
         fix: Firing,
         is_inside: Option<bool>,
+        [previous_ms, newest_ms]: [u64; 2],
         now: u64,
         is_near: &mut dyn FnMut(&Firing, &Firing) -> bool,
     ) -> Vec<Firing> {
         let newest = self.jump.as_ref().map(|it| &it.0).or(self.accepted.last());
-        if newest.is_some_and(|it| (it.timeMs, it.value) == (fix.timeMs, fix.value)) {
+        let is_repeated = fix.timeMs == previous_ms || self.jump.as_ref().is_some_and(|it| it.0.timeMs == fix.timeMs);
+        if is_repeated && newest.is_some_and(|it| it.value == fix.value) {
             return Vec::new();
         }
         let mut firings = Vec::new();
         if let Some((jump, _)) = self.jump.take() {
             if is_inside == Some(self.entered_ms.is_none()) || !is_near(&fix, self.accepted.last().unwrap()) {
-                firings.push(self.cross(jump));
+                firings.push(self.cross(jump, previous_ms));
             } else {
                 self.stray_ms = Some(jump.timeMs);
             }
         }
         if is_inside != Some(self.entered_ms.is_none()) {
             self.accepted.push(fix);
-        } else if self.accepted.last_chunk().is_some_and(|[first, last]| is_near(first, last) && !is_near(last, &fix)) {
+        } else if (fix.timeMs - previous_ms) / 1_000 <= PAUSE_SECONDS_MAX
+            && self.accepted.last_chunk().is_some_and(|[first, last]| is_near(first, last) && !is_near(last, &fix))
+        {
             self.jump = Some((fix, now));
         } else {
-            firings.push(self.cross(fix));
+            firings.push(self.cross(fix, newest_ms));
         }
         firings
     }
 
-    fn cross(&mut self, fix: Firing) -> Firing {
-        self.entered_ms = self.entered_ms.is_none().then_some(fix.timeMs);
-        self.crossings_ms.push(fix.timeMs);
+    fn cross(&mut self, fix: Firing, newest_ms: u64) -> Firing {
+        let time_ms = fix.timeMs.min(newest_ms);
+        self.entered_ms = self.entered_ms.is_none().then_some(time_ms);
+        self.crossings_ms.push(time_ms);
         self.accepted.push(fix.clone());
         Firing { kind: if self.entered_ms.is_some() { FiringKind::Triggered } else { FiringKind::Cleared }, ..fix }
     }

@@ -239,8 +239,8 @@ impl Generator {
         let timestamp_ms = match self.rng.random_range(0..100) {
             0..3 => 5_000,
             3..6 => self.clock_ms + 7_200_000,
-            6..8 if trigger.kind == Kind::Threshold => self.clock_ms + 1_000_000,
-            6..10 => self.clock_ms + 2_000,
+            6..8 => self.clock_ms + 1_000_000,
+            8..10 => self.clock_ms + 2_000,
             10..42 => self.clock_ms - self.rng.random_range(1..=16) * 1_000,
             _ => self.clock_ms,
         };

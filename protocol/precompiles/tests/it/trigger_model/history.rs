@@ -151,6 +151,17 @@ pub enum Operation {
     NextBlock(u64),
 }
 
+impl Operation {
+    /// Returns whether an accepted reading is dated more than 30 seconds after its message.
+    pub fn has_future_reading(&self) -> bool {
+        let Self::Publish(messages) = self else { return false };
+        messages.iter().any(|message| {
+            let mut readings = message.accepted_readings().into_iter().flatten();
+            readings.any(|it| it.timestamp_ms.is_some_and(|time_ms| time_ms > message.time_ms + 30_000))
+        })
+    }
+}
+
 /// The triggers of a history, which are created in the block before its first operation.
 #[derive(Debug, Clone)]
 pub struct Setup {

@@ -73,7 +73,11 @@ fn assert_matches_model(name: &str, actual: &[Outcome], expected: &[Outcome], se
 
 /// Asserts that two splits of a history differ only in the time of delivery, in late firings and in reported losses. Returns whether there
 /// were firings to compare.
-fn assert_split_is_irrelevant(trigger: &Trigger, outcomes: [&Outcome; 2]) -> bool {
+fn assert_split_is_irrelevant(trigger: &Trigger, has_future_reading: bool, outcomes: [&Outcome; 2]) -> bool {
+    // These kinds date such a reading by its block, which differs between the splits.
+    if has_future_reading && matches!(trigger.kind, Kind::Sustained | Kind::Colocated | Kind::Encountered) {
+        return false;
+    }
     let counts_messages = trigger.kind == Kind::Published && trigger.property.is_zero();
     if counts_messages || matches!(trigger.kind, Kind::Silence | Kind::Every) {
         return false;
@@ -225,9 +229,10 @@ impl Checker<'_> {
                 &splits[1],
             );
         }
+        let has_future_reading = splits[0].iter().any(Operation::has_future_reading);
         let mut coverage = self.coverage.lock();
         for (index, trigger) in setup.triggers.iter().enumerate() {
-            if assert_split_is_irrelevant(trigger, [&first[index], &expected[1][index]]) {
+            if assert_split_is_irrelevant(trigger, has_future_reading, [&first[index], &expected[1][index]]) {
                 coverage.count(format!("{:?}: fires the same in two splits", trigger.kind), true);
             }
             coverage.record(&ids, trigger, &first[index]);

@@ -212,7 +212,10 @@ impl Model {
         }
     }
 
-    fn evaluate(&mut self, reading: Firing, has_timestamp: bool) -> Vec<Firing> {
+    fn evaluate(&mut self, mut reading: Firing, has_timestamp: bool) -> Vec<Firing> {
+        if matches!(self.t.kind, Kind::Colocated | Kind::Encountered) && self.is_ahead(reading.timeMs) {
+            reading.timeMs = self.s.now * 1_000;
+        }
         let thing = reading.thing;
         let time = reading.timeMs;
         let (firings, is_backlog) = match self.t.kind {
@@ -298,6 +301,7 @@ impl Model {
 
     /// Evaluates a position for a `Geofence` trigger.
     fn locate(&mut self, reading: Firing) -> Vec<Firing> {
+        let is_ahead = self.is_ahead(reading.timeMs);
         let t = &self.t;
         let s = &mut self.s;
         let area: Vec<_> = t.area.iter().copied().map(Point::unpack).collect();
@@ -321,12 +325,15 @@ impl Model {
             };
             return vec![Firing { kind, late: true, ..reading }];
         }
-        subject.watermark = reading.timeMs;
+        let previous_ms = subject.watermark;
+        if !is_ahead {
+            subject.watermark = reading.timeMs;
+        }
         let mut is_near = |first: &Firing, second: &Firing| {
             !exceeds(chord(Point::unpack(first.value), Point::unpack(second.value)), NOISE_METERS, is_undecidable)
         };
         let thing = reading.thing;
-        let firings = subject.fence.receive(reading, is_inside, s.now, &mut is_near);
+        let firings = subject.fence.receive(reading, is_inside, [previous_ms, subject.watermark], s.now, &mut is_near);
         if let Some(time) = subject.fence.stray_ms.take() {
             s.backlogs.entry(thing).or_default().insert(time);
         }
