@@ -114,17 +114,6 @@ library Tariffs {
         _truncate(tariff, count);
     }
 
-    /// @notice Returns the windows from one time to a later one. More than `countMax` are `merged`.
-    function excerpt(Window[] memory tariff, int256 from, int256 to, uint256 countMax) internal pure returns (Window[] memory result) {
-        uint256 first;
-        while (tariff[first].end <= from) first++;
-        uint256 last = first;
-        while (tariff[last].end < to) last++;
-        result = _reserve(last - first < countMax ? last - first + 1 : 1);
-        for (uint256 i = 0; i < result.length; i++) result[i] = tariff[first + i];
-        if (last - first >= countMax) result[0] = merged(tariff, first, to);
-    }
-
     /// @notice Returns one window for those from an index up to a time. It has their extremes, and the middle of their estimates.
     function merged(Window[] memory tariff, uint256 index, int256 to) internal pure returns (Window memory result) {
         (int256 lowest, int256 highest) = (type(int256).max, type(int256).min);

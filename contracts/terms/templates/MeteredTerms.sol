@@ -21,8 +21,8 @@ contract MeteredTerms is ITerms {
     int256 private constant PRICE_SCALE = 1e6;
     /// @dev The carry has room for this many registers.
     uint256 private constant REGISTERS_MAX = 16;
-    /// @dev The most windows that the carry keeps of a deferred time, on each side of a change of the prices.
-    uint256 private constant CARRIED_WINDOWS_MAX = 4;
+    /// @dev The largest carry that a node accepts.
+    uint256 private constant CARRY_BYTES_MAX = 24 * 1024;
 
     /// @param prices The prices per `unit` by the second of the cycle. A fixed price has one entry.
     /// @param spotFactor What one step of the published price adds to the price, or zero. It is 1,000 for cents per MWh and a bill in kWh.
@@ -58,19 +58,63 @@ contract MeteredTerms is ITerms {
         int256 spotCap;
     }
 
+    /// @dev The parameters that make a register's prices up to `end`. Published prices are not carried, because they can be late too.
+    struct Pricing {
+        int256 end;
+        Change[] prices;
+        int256 cycleSeconds;
+        int256 spotFactor;
+        int256 spotSeconds;
+        int256 spotFloor;
+        int256 spotCap;
+    }
+
     /// @dev What the carry has of one register. The next bill may have other prices, which must not apply to the deferred time.
-    /// @param pricing A hash of the parameters that make the prices.
-    /// @param pricedSince The time after which those parameters apply, or zero.
-    /// @param deferredPrices The prices from the baseline to the end of the bill.
+    /// @param pricings What applies after the baseline, newest first.
     struct Progress {
         Baseline baseline;
-        bytes32 pricing;
-        int256 pricedSince;
-        Window[] deferredPrices;
+        Pricing[] pricings;
     }
 
     /// @notice Reverts unless the parameters are usable.
-    function check(Parameters memory p) public pure {
+    function check(Parameters calldata) external pure {
+        // A second decoder would not fit the limit on code size.
+        _checked(msg.data[4:]);
+    }
+
+    /// @notice Tells agents that no bill is complete before its period ends.
+    function canComplete() external pure returns (bool) {
+        return false;
+    }
+
+    /// @inheritdoc ITerms
+    function evaluate(Input memory input) external pure returns (Bill memory bill) {
+        Parameters memory p = _checked(input.parameters);
+        uint256 count = p.registers.length;
+        require(input.series.length == count + (p.spotSeconds > 0 ? 1 : 0), "the sources must be the registers, and then any published prices");
+        Progress[] memory all = input.carry.length > 0 ? abi.decode(input.carry, (Progress[])) : new Progress[](count);
+        Window[] memory spot;
+        if (p.spotSeconds > 0) spot = Tariffs.spot(input.series[count], p.spotSeconds, p.spotFloor, p.spotCap, input.start, input.end);
+
+        for (uint256 i = 0; i < count; i++) {
+            if (input.carry.length == 0) all[i].baseline.time = input.start;
+            _addPricing(all[i], input, p, p.registers[i]);
+        }
+        // Time whose prices the carry has no room for cannot be deferred.
+        if (abi.encode(all).length > CARRY_BYTES_MAX) input.isLast = true;
+
+        bill.add("Standing charge", exactly(Calendar.prorated(input, p.standingCharge) * PRICE_SCALE * p.countsPerUnit));
+        for (uint256 i = 0; i < count; i++) {
+            _addRegister(bill, input, p, i, all[i].baseline, _tariff(input, all[i], spot));
+            _dropBilledPricings(all[i]);
+        }
+        bill.round(PRICE_SCALE * p.countsPerUnit);
+        bill.carry = abi.encode(all);
+    }
+
+    /// @dev Returns the parameters, or reverts unless they are usable.
+    function _checked(bytes memory parameters) private pure returns (Parameters memory p) {
+        p = abi.decode(parameters, (Parameters));
         require(p.registers.length > 0 && p.registers.length <= REGISTERS_MAX, "there must be 1 to 16 registers");
         require(p.countsPerUnit > 0, "countsPerUnit must be positive");
         require(p.cycleSeconds == 1 days || p.cycleSeconds == 1 weeks, "cycleSeconds must be a day or a week");
@@ -85,50 +129,38 @@ contract MeteredTerms is ITerms {
         }
     }
 
-    /// @notice Tells agents that no bill is complete before its period ends.
-    function canComplete() external pure returns (bool) {
-        return false;
-    }
-
-    /// @inheritdoc ITerms
-    function evaluate(Input memory input) external pure returns (Bill memory bill) {
-        Parameters memory p = abi.decode(input.parameters, (Parameters));
-        check(p);
-        uint256 count = p.registers.length;
-        require(input.series.length == count + (p.spotSeconds > 0 ? 1 : 0), "the sources must be the registers, and then any published prices");
-        Progress[] memory all = input.carry.length > 0 ? abi.decode(input.carry, (Progress[])) : new Progress[](count);
-        Window[] memory spot;
-        if (p.spotSeconds > 0) spot = Tariffs.spot(input.series[count], p.spotSeconds, p.spotFloor, p.spotCap, input.start, input.end);
-
-        bill.add("Standing charge", exactly(Calendar.prorated(input, p.standingCharge) * PRICE_SCALE * p.countsPerUnit));
-        for (uint256 i = 0; i < count; i++) {
-            if (input.carry.length == 0) all[i].baseline.time = input.start;
-            Window[] memory tariff = _tariff(input, p, p.registers[i], all[i], spot);
-            _addRegister(bill, input, p, i, all[i].baseline, tariff);
-            _carryPrices(all[i], tariff, input.end);
+    /// @dev Extends the newest pricing to the end of the input, or adds one if the parameters have changed.
+    function _addPricing(Progress memory progress, Input memory input, Parameters memory p, Register memory register) private pure {
+        Pricing memory pricing = Pricing(input.start, register.prices, p.cycleSeconds, register.spotFactor, p.spotSeconds, p.spotFloor, p.spotCap);
+        Pricing[] memory earlier = progress.pricings;
+        if (earlier.length == 0 || keccak256(abi.encode(earlier[0])) != keccak256(abi.encode(pricing))) {
+            progress.pricings = new Pricing[](earlier.length + 1);
+            for (uint256 i = 0; i < earlier.length; i++) progress.pricings[i + 1] = earlier[i];
         }
-        bill.round(PRICE_SCALE * p.countsPerUnit);
-        bill.carry = abi.encode(all);
+        pricing.end = input.end;
+        progress.pricings[0] = pricing;
     }
 
-    /// @dev Returns the prices since the baseline, with the earlier ones up to the latest change.
-    function _tariff(Input memory input, Parameters memory p, Register memory register, Progress memory progress, Window[] memory spot)
-        private pure returns (Window[] memory tariff)
-    {
-        tariff = Tariffs.timeOfUse(register.prices, p.cycleSeconds, input.utcOffsets, progress.baseline.time, input.end);
-        if (register.spotFactor > 0) tariff = Tariffs.plus(tariff, spot, register.spotFactor);
-        bytes32 pricing = keccak256(abi.encode(register.prices, register.spotFactor, p.cycleSeconds, p.spotSeconds, p.spotFloor, p.spotCap));
-        if (pricing != progress.pricing) (progress.pricing, progress.pricedSince) = (pricing, input.start);
-        if (progress.pricedSince > progress.baseline.time) tariff = Tariffs.until(progress.deferredPrices, progress.pricedSince, tariff);
+    /// @dev Returns the prices since the baseline. `spot` has the published prices for the newest pricing, which all registers share.
+    function _tariff(Input memory input, Progress memory progress, Window[] memory spot) private pure returns (Window[] memory tariff) {
+        for (uint256 i = 0; i < progress.pricings.length; i++) {
+            Pricing memory it = progress.pricings[i];
+            Window[] memory prices = Tariffs.timeOfUse(it.prices, it.cycleSeconds, input.utcOffsets, progress.baseline.time, it.end);
+            if (it.spotFactor > 0) {
+                if (i > 0) spot = Tariffs.spot(input.series[input.series.length - 1], it.spotSeconds, it.spotFloor, it.spotCap, it.end, it.end);
+                prices = Tariffs.plus(prices, spot, it.spotFactor);
+            }
+            tariff = i == 0 ? prices : Tariffs.until(prices, it.end, tariff);
+        }
     }
 
-    function _carryPrices(Progress memory progress, Window[] memory tariff, int256 end) private pure {
-        int256 from = progress.baseline.time;
-        int256 since = Math.max(progress.pricedSince, from);
-        Window[] memory prices;
-        if (since < end) prices = Tariffs.excerpt(tariff, since, end, CARRIED_WINDOWS_MAX);
-        if (from < since) prices = Tariffs.until(Tariffs.excerpt(tariff, from, since, CARRIED_WINDOWS_MAX), since, prices);
-        progress.deferredPrices = prices;
+    function _dropBilledPricings(Progress memory progress) private pure {
+        Pricing[] memory pricings = progress.pricings;
+        uint256 count;
+        while (count < pricings.length && pricings[count].end > progress.baseline.time) count++;
+        assembly ("memory-safe") {
+            mstore(pricings, count)
+        }
     }
 
     /// @dev Bills a register since its baseline, moves the baseline, and defers the rest.

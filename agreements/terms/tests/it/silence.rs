@@ -209,7 +209,7 @@ fn time_that_is_deferred_across_a_change_of_price_keeps_the_earlier_price() {
 }
 
 #[test]
-fn a_long_silence_before_a_change_of_varying_prices_is_a_range() {
+fn a_backlog_from_before_a_change_of_varying_prices_is_exact() {
     let prices = json!([{"from": "06:00", "value": "0.34"}, {"from": "22:00", "value": "0.21"}]);
     let mut agreement = supply(prices, 2, |_| ());
     let all = || hourly(0, 2 * MONTH, household);
@@ -218,11 +218,55 @@ fn a_long_silence_before_a_change_of_varying_prices_is_a_range() {
 
     agreement.change_at(START + MONTH, &flat("0.40", 2));
     let (owed, _) = pay(&agreement, MONTH);
-    let (due, held) = pay(&agreement, MONTH - 12 * HOUR);
-    assert!(held == 0 && due.abs_diff(owed) <= 1, "the carry has these windows: {due} for {owed}");
-    // The 96 kWh of ten days cost 21 to 34 cents each.
-    let (due, held) = pay(&agreement, 20 * DAY);
-    assert!(held == 96 * 13 && (due..due + held).contains(&owed), "{due} and {held} for {owed}");
+    for last in [MONTH - 12 * HOUR, 20 * DAY] {
+        let (due, held) = pay(&agreement, last);
+        assert!(held == 0 && due.abs_diff(owed) <= 1, "{due} and {held} for {owed}");
+    }
+}
+
+#[test]
+fn late_spot_prices_count_for_a_late_meter_across_changes_of_the_tariff() {
+    let tariff = |markup: &str, factor: &str, cap: &str| {
+        Agreement::metered(json!([{"value": markup}]), 2, |file| {
+            file["parameters"]["spotSeconds"] = json!("1h");
+            file["parameters"]["spotCap"] = json!(cap);
+            file["parameters"]["registers"][0]["spotFactor"] = json!(factor);
+            file["parameters"]["registers"][0]["counter"]["maxStepSeconds"] = json!("90m");
+            file["sources"] =
+                json!([{"device": "urn:meter"}, {"device": "urn:prices", "unit": "/(MW.h)", "decimals": 2}]);
+        })
+    };
+    let mut agreement = tariff("0.10", "1", "4");
+    agreement.change_at(START + 12 * HOUR, &tariff("0.20", "2", "4"));
+    agreement.change_at(START + 18 * HOUR, &tariff("0.05", "1", "0.25"));
+    // The meter draws 1 kW, and the spot price is 0.10 in even hours and 0.30 in odd ones.
+    let sources = |last: u64| {
+        let meter = hourly(0, last, |time| (1_000 + (time - START) / HOUR * 1_000).into());
+        let prices = hourly(0, last, |time| if (time - START).is_multiple_of(2 * HOUR) { 10_000 } else { 30_000 });
+        [meter, prices].map(device)
+    };
+    let first = agreement.bill(0, &Carry::default(), &sources(4 * HOUR));
+    let second = agreement.bill(1, &first.next(), &sources(2 * DAY));
+    assert_eq!(total(&[first, second]), (12 * (10 + 20) + 6 * (20 + 40) + 15 * (15 + 30), 0));
+}
+
+#[test]
+fn a_bill_defers_nothing_if_the_carry_has_no_room_for_the_prices() {
+    // Each change of a price takes 64 of the carry's 24,576 bytes, and the rest of two price lists takes 928.
+    for (changes, deferred_seconds) in [(184, DAY), (185, 0)] {
+        let tariff = |value: &str| {
+            let change =
+                |minute: u64| json!({"from": format!("{:02}:{:02}", minute / 60, minute % 60), "value": value});
+            supply((0..changes).map(change).collect(), 2, |_| ())
+        };
+        let mut agreement = tariff("0.30");
+        agreement.change_at(START + MONTH - HOUR, &tariff("0.40"));
+        let bills = two_bills(&agreement, hourly(0, MONTH - DAY, household), hourly(0, 2 * MONTH, household));
+        assert_eq!(bills[0].next().deferred_seconds, deferred_seconds);
+        let owed = 719 * 12 + 721 * 16;
+        let (due, held) = total(&bills);
+        assert!((due..=due + held).contains(&owed) && (held == 0) == (deferred_seconds > 0), "{due} and {held}");
+    }
 }
 
 #[test]
