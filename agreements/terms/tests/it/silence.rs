@@ -253,17 +253,18 @@ fn late_spot_prices_count_for_a_late_meter_across_changes_of_the_tariff() {
 #[test]
 fn a_bill_defers_nothing_if_the_carry_has_no_room_for_the_prices() {
     // Each change of a price takes 64 of the carry's 24,576 bytes, and the rest of two price lists takes 928.
-    for (changes, deferred_seconds) in [(184, DAY), (185, 0)] {
+    for (changes, deferred_seconds) in [(184, 4 * HOUR), (185, 0)] {
         let tariff = |value: &str| {
             let change =
                 |minute: u64| json!({"from": format!("{:02}:{:02}", minute / 60, minute % 60), "value": value});
-            supply((0..changes).map(change).collect(), 2, |_| ())
+            Agreement::metered((0..changes).map(change).collect(), 2, |_| ())
         };
         let mut agreement = tariff("0.30");
-        agreement.change_at(START + MONTH - HOUR, &tariff("0.40"));
-        let bills = two_bills(&agreement, hourly(0, MONTH - DAY, household), hourly(0, 2 * MONTH, household));
+        agreement.change_at(START + DAY - HOUR, &tariff("0.40"));
+        let meter = |last: u64| regular(START..=START + last, 900, household);
+        let bills = two_bills(&agreement, meter(DAY - 4 * HOUR), meter(2 * DAY));
         assert_eq!(bills[0].next().deferred_seconds, deferred_seconds);
-        let owed = 719 * 12 + 721 * 16;
+        let owed = 23 * 12 + 25 * 16;
         let (due, held) = total(&bills);
         assert!((due..=due + held).contains(&owed) && (held == 0) == (deferred_seconds > 0), "{due} and {held}");
     }
