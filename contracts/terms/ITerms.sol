@@ -9,7 +9,7 @@ import {Change} from "./Tariffs.sol";
 /// @param parameters The ABI encoding of the terms' own struct of parameters.
 /// @param index The number of earlier periods.
 /// @param start The start of the billed time. It is that of the period, unless the item starts or its parameters change within it.
-/// @param end The end of the billed time. It equals `start` if an item has ended, and only its deferred time is left to bill.
+/// @param end The end of the billed time. It equals `start` if only deferred time is billed, for an item that has ended or for an earlier period's limits.
 /// @param periodSeconds The length of the whole period. A charge per period is due in the proportion of `end - start` to this.
 /// @param utcOffsets The seconds by which the offer's local time is ahead of UTC. Without any, it is UTC. `Calendar` reads them.
 /// @param isLast Whether no time follows, so that the bill must leave nothing for later.

@@ -1,6 +1,6 @@
 //! Bills as terms return them. Amounts are in the smallest unit of the currency.
 use crate::{
-    Failure, Input, LIMITS, LINES_MAX, Range, TEXT_BYTES_MAX,
+    DeferredPeriod, Failure, Input, LIMITS, LINES_MAX, Range, TEXT_BYTES_MAX,
     call::{abi, wide},
     json::integer,
     sandbox::within,
@@ -62,9 +62,9 @@ pub struct Bill {
     pub deferred_amount: Range,
     /// The Unix second at which the agreement was fulfilled, as by an arrival.
     pub completed_at: Option<u64>,
-    /// What the periods with deferred time have cost so far beyond their minimum, if they have one. The node sets this.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub surplus: Option<Range>,
+    /// The periods with deferred time, oldest first, if any of them has a minimum or a cap. The node sets this.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub periods: Vec<DeferredPeriod>,
 }
 
 impl Bill {
@@ -74,7 +74,7 @@ impl Bill {
             data: self.carry.clone(),
             deferred_seconds: self.deferred_seconds,
             deferred: self.deferred_amount,
-            surplus: self.surplus,
+            periods: self.periods.clone(),
         }
     }
 
@@ -93,7 +93,7 @@ impl Bill {
         Ok(Self { lines: self.lines, amount, ..part })
     }
 
-    /// Returns the ABI encoding, which lacks the times of the lines and the surplus.
+    /// Returns the ABI encoding, which lacks the times of the lines and the deferred periods.
     pub fn encode(&self) -> Vec<u8> {
         let line = |Line { label, quantity, unit, amount, spread, .. }| abi::Line {
             label,
@@ -138,7 +138,7 @@ impl Bill {
             deferred_seconds: seconds(bill.deferredSeconds, "deferredSeconds is negative or too large")?,
             deferred_amount: range(bill.deferredAmount)?,
             completed_at: Some(seconds(bill.completedAt, "completedAt is outside the period")?).filter(|it| *it != 0),
-            surplus: None,
+            periods: Vec::new(),
         })
     }
 
@@ -177,7 +177,7 @@ pub struct Carry {
     pub deferred_seconds: u64,
     /// What that time can cost. On account, the previous bill has included the estimate.
     pub deferred: Range,
-    /// What the periods of that time have cost so far beyond their minimum, if they have one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub surplus: Option<Range>,
+    /// The periods of that time, oldest first, if any of them has a minimum or a cap.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub periods: Vec<DeferredPeriod>,
 }

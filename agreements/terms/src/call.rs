@@ -1,6 +1,6 @@
 //! The input and the ABI of `ITerms.evaluate`.
 use crate::{
-    Carry, Period, Range,
+    Carry, DeferredPeriod, Period,
     series::{NEIGHBORS_MAX, Reading, Window},
 };
 use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
@@ -108,15 +108,16 @@ impl Input {
     pub(crate) fn hash(&self) -> B256 {
         let deferred = self.carry.deferred;
         let calldata = keccak256(self.calldata());
-        let surplus = Range::amounts(self.carry.surplus);
-        let all = (calldata, self.carry.deferred_seconds, deferred.least, deferred.estimate, deferred.most, surplus);
+        let periods = DeferredPeriod::numbers(&self.carry.periods);
+        let all = (calldata, self.carry.deferred_seconds, deferred.least, deferred.estimate, deferred.most, periods);
         keccak256(all.abi_encode_params())
     }
 
-    /// Returns the input that bills only the time which earlier periods have deferred.
-    pub(crate) fn until_start(&self, is_last: bool) -> Self {
-        let period = Period { end: self.period.start, is_last, ..self.period };
-        Self { period, changes: Vec::new(), ..self.clone() }.part(0, self.carry.clone())
+    /// Returns the input that bills only the time which earlier periods have deferred, up to the Unix second `end`.
+    pub(crate) fn until(&self, end: u64, is_last: bool) -> Self {
+        let period = Period { start: end, end, is_last, ..self.period };
+        let deferred_seconds = end.saturating_sub(self.window(0).start);
+        Self { period, changes: Vec::new(), ..self.clone() }.part(0, Carry { deferred_seconds, ..self.carry.clone() })
     }
 
     /// Returns the input for the time after `index` changes, with the readings of its own window and their neighbors.

@@ -1,5 +1,5 @@
 //! The bill of one item, with everything that is needed to recompute it.
-use crate::{Bill, Carry, Failure, Input, Limits, Range, Split, Terms, minimum::EarlierTime};
+use crate::{Bill, Carry, DeferredPeriod, Failure, Input, Limits, Split, Terms, earlier_time::EarlierTime};
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_contracts::agreements::bill_leaf;
@@ -63,8 +63,8 @@ impl ItemBill {
         let Split { due, held, by_default, by_estimate } = self.split;
         let times = self.bill.lines.iter().map(|it| (it.from.unwrap_or_default(), it.until.unwrap_or_default()));
         let bill = keccak256(self.bill.encode());
-        let surplus = Range::amounts(self.bill.surplus);
-        let result = (bill, Vec::from_iter(times), surplus, due, held, by_default, by_estimate, self.has_ended);
+        let periods = DeferredPeriod::numbers(&self.bill.periods);
+        let result = (bill, Vec::from_iter(times), periods, due, held, by_default, by_estimate, self.has_ended);
         bill_leaf(item, self.call, keccak256(result.abi_encode_params()))
     }
 }
@@ -155,9 +155,8 @@ fn limited(terms: &Terms, stated: Option<Bill>, limits: Limits, input: &Input) -
     let with_zero = Limits { lowest: limits.lowest.min(0), highest: limits.highest.max(0), ..limits };
     let limits = if is_whole { limits } else { with_zero };
     let Some(bill) = stated else { return limits.failed(&input.carry) };
-    let is_divided = limits.has_minimum(&input.carry) && input.carry.deferred_seconds > 0;
-    let earlier = if is_divided { EarlierTime::of(terms, input, &bill) } else { EarlierTime::default() };
-    limits.apply_after(earlier, bill, &input.carry)
+    let earlier = EarlierTime::of(terms, input, &bill, limits);
+    limits.apply_after(&earlier, bill, &input.carry)
 }
 
 /// Returns the input without the readings that a complete bill does not need. A logger keeps reporting after an

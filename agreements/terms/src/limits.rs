@@ -1,5 +1,5 @@
 //! What an offer makes of the bill that its terms return: the limits, the running balance and the held amount.
-use crate::{Bill, Carry, Line, Range, json, minimum::EarlierTime};
+use crate::{Bill, Carry, Line, Range, earlier_time::EarlierTime, json};
 use pervade_contracts::agreements::{Bearer, Item, Offer};
 use serde::{Deserialize, Serialize};
 
@@ -54,22 +54,14 @@ impl Limits {
         }
     }
 
-    /// Returns whether a bill depends on the minimum of its own period or of an earlier one.
-    pub(crate) const fn has_minimum(self, carry: &Carry) -> bool {
-        self.lowest > 0 || carry.surplus.is_some()
-    }
-
     /// Limits a bill of the terms that has no time of earlier periods, and settles the running balance on account.
     pub(crate) fn apply(self, bill: Bill, carry: &Carry) -> Bill {
-        self.apply_after(EarlierTime::default(), bill, carry)
+        self.apply_after(&EarlierTime::default(), bill, carry)
     }
 
     /// Like [`Self::apply`], for any bill.
-    pub(crate) fn apply_after(self, earlier: EarlierTime, mut bill: Bill, carry: &Carry) -> Bill {
-        let mut stated = bill.amount.estimate;
-        if self.has_minimum(carry) {
-            stated = earlier.charge_minimum(&mut bill, carry, self.lowest);
-        }
+    pub(crate) fn apply_after(self, earlier: &EarlierTime, mut bill: Bill, carry: &Carry) -> Bill {
+        let stated = earlier.apply(&mut bill, self);
         let Self { lowest, highest, .. } = Self { lowest: self.lowest.min(0), ..self }.with(carry);
         bill.amount = bill.amount.clamped(lowest, highest);
         if bill.amount.estimate != stated {

@@ -67,11 +67,6 @@ impl Range {
         })
     }
 
-    /// Returns the three amounts of an optional range, or none.
-    pub(crate) fn amounts(range: Option<Self>) -> Vec<i128> {
-        range.map(|it| vec![it.least, it.estimate, it.most]).unwrap_or_default()
-    }
-
     pub(crate) const fn is_ordered(&self) -> bool {
         self.least <= self.estimate && self.estimate <= self.most
     }

@@ -1,6 +1,6 @@
 //! Meters that fall silent. The household draws 0.4 kW, so 30 days at 0.30 per kWh cost 86.40. Amounts are in cents.
 use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, regular, total};
-use pervade_terms::{Carry, Evidence, series::Message};
+use pervade_terms::{Carry, DEFERRED_PERIODS_MAX, Evidence, Limits, series::Message};
 use serde_json::{Value, json};
 
 const MONTH: u64 = 30 * DAY;
@@ -172,6 +172,84 @@ fn a_minimum_holds_only_what_a_gap_across_periods_leaves_open() {
     assert_eq!(resumed(&[50, 50, 400], 45 * DAY, 2 * MONTH), (540 + 4_860 + 4_320, 1_460));
     // A silence through the whole second month can also use up its 20.00.
     assert_eq!(resumed(&[50, 50, 400], 75 * DAY, 3 * MONTH), (540 + 13_500 + 4_320, 1_460 + 2_000));
+}
+
+/// Bills daily periods of a meter that falls silent at `last`, and sends its backlog in the last period.
+fn after_backlog(agreement: &Agreement, last: u64, sources: &[Vec<Message>]) -> Vec<Evidence> {
+    let mut bills = Vec::<Evidence>::new();
+    let count = agreement.boundaries.len() - 1;
+    for index in 0..count {
+        let has_arrived = |message: &&Message| index + 1 == count || message.time_ms <= (START + last) * 1_000;
+        let known = Vec::from_iter(sources.iter().map(|it| device(it.iter().filter(has_arrived).cloned().collect())));
+        bills.push(agreement.bill(index, &bills.last().map(Evidence::next).unwrap_or_default(), &known));
+    }
+    bills
+}
+
+/// Returns the readings of a counter that rises by these Wh per hour on each day.
+fn daily(watts: &[u64]) -> Vec<Message> {
+    let total = |time: u64| (0..(time - START) / HOUR).map(|hour| watts[(hour / 24) as usize]).sum::<u64>();
+    hourly(0, watts.len() as u64 * DAY, |time| (1_000 + total(time)).into())
+}
+
+fn daily_supply(days: usize, edit: impl FnOnce(&mut Value)) -> Agreement {
+    Agreement::metered(json!([{"value": "0.25"}]), days as u32, |file| {
+        file["period"] = json!("24h");
+        file["parameters"]["registers"][0]["counter"]["maxStepSeconds"] = json!("90m");
+        edit(file);
+    })
+}
+
+#[test]
+fn each_period_keeps_its_own_limits_however_late_the_readings_are() {
+    // A day at 1 kW costs 6.00, and the limits are 2.00 and 5.00.
+    for watts in [&[2_000, 500][..], &[500, 2_000], &[2_000, 0, 500], &[500, 2_000, 0, 500], &[0, 500, 2_000, 2_000]] {
+        for (lowest, last) in [(0, 2 * HOUR), (200, 2 * HOUR), (0, 23 * HOUR), (200, 23 * HOUR)] {
+            for is_on_account in [false, true] {
+                let mut agreement = daily_supply(watts.len(), |_| ());
+                agreement.limits = Limits { lowest, highest: 500, is_on_account, ..agreement.limits };
+                let owed = watts.iter().map(|watts| i128::from(watts * 6 / 10).clamp(lowest, 500)).sum::<i128>();
+                let bills = after_backlog(&agreement, last, &[daily(watts)]);
+                let (due, held) = total(&bills);
+                assert!(held == 0 && due.abs_diff(owed) <= 1, "{due} and {held} for {watts:?}, {lowest}, {last}");
+                assert!(bills.iter().all(|it| it.verify(&agreement.terms).is_ok()));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_credit_does_not_hide_the_minimum_of_a_silent_period() {
+    let mut agreement = daily_supply(3, |file| {
+        let import = file["parameters"]["registers"][0].clone();
+        let mut export = import.clone();
+        export["isCredit"] = json!(true);
+        export["label"] = json!("Export");
+        file["parameters"]["registers"] = json!([import, export]);
+        file["sources"] = json!([{"device": "urn:import"}, {"device": "urn:export"}]);
+    });
+    agreement.limits.lowest = 500;
+    let sources = [daily(&[2_000, 0, 2_000]), daily(&[0, 1_000, 0])];
+    assert_eq!(total(&after_backlog(&agreement, 12 * HOUR, &sources)), (1_200 + 500 + 1_200, 0));
+
+    // The export is on time, and so lies beyond the end of the first period when the import returns.
+    let known =
+        |import: usize, export: usize| [&sources[0][..=import], &sources[1][..=export]].map(|it| device(it.to_vec()));
+    let first = agreement.bill(0, &Carry::default(), &known(12, 24));
+    let second = agreement.bill(1, &first.next(), &known(12, 48));
+    let third = agreement.bill(2, &second.next(), &known(72, 72));
+    assert_eq!(total(&[first, second, third]), (1_200 + 500 + 1_200, 0));
+}
+
+#[test]
+fn the_oldest_periods_of_a_very_long_silence_share_their_limits() {
+    for (silent, owed) in [(DEFERRED_PERIODS_MAX, 500), (DEFERRED_PERIODS_MAX + 1, 1_000)] {
+        let mut watts = vec![0; silent + 1];
+        watts[0] = 2_000;
+        let mut agreement = daily_supply(watts.len(), |_| ());
+        agreement.limits.highest = 500;
+        assert_eq!(total(&after_backlog(&agreement, 2 * HOUR, &[daily(&watts)])), (owed, 0));
+    }
 }
 
 #[test]

@@ -3,9 +3,12 @@ use crate::support::{Agreement, DAY, HOUR, PERIOD, START, exact, regular, return
 use alloy_primitives::{Address, B256, FixedBytes};
 use pervade_contracts::agreements::{Amount, Annex, Bearer, Item, Money, Offer, ParameterChange, root_from_proof};
 use pervade_terms::{
-    Bill, Carry, Evidence, Input, Limits, Period, PeriodBills, Range, Split, StatementError, Terms, in_parallel,
+    Bill, Carry, DeferredPeriod, Evidence, Input, Limits, Period, PeriodBills, Range, Split, StatementError, Terms,
+    in_parallel,
 };
 use serde_json::json;
+
+const DEFERRED: DeferredPeriod = DeferredPeriod { end: 1, cost: 0, lowest: 1, highest: 2 };
 
 #[test]
 fn the_estimate_is_due_only_within_the_tolerance_of_both_ends() {
@@ -142,7 +145,7 @@ fn a_statement_sums_each_payee_and_proves_each_bill() {
 
     assert_eq!(PeriodBills::from_bytes(&bills.to_bytes(), &offer, &annex).as_ref(), Some(&bills));
     let forgeries: [fn(&mut PeriodBills); 7] = [
-        |it| it.items[1].bill.surplus = Some(Range::default()),
+        |it| it.items[1].bill.periods.push(DEFERRED),
         |it| it.items[1].bill.deferred_amount.most += 1,
         |it| it.items[1].bill.lines[0].from = Some(1),
         |it| it.items[1].has_ended = true,
@@ -176,7 +179,7 @@ fn stored_evidence_is_recomputed_and_any_change_is_found() {
     assert_eq!((stored.split().due, stored.verify(&agreement.terms)), (4_320, Ok(evidence.leaf())));
     assert!(stored.verify(&Terms::new(Vec::new().into())).is_err());
     let forgeries: [(fn(&mut Evidence), bool); 6] = [
-        (|it| it.input.carry.surplus = Some(Range::default()), true),
+        (|it| it.input.carry.periods.push(DEFERRED), true),
         (|it| it.bill.amount.estimate += 1, false),
         (|it| it.input.series[0][24].value += 100, false),
         (|it| it.is_refused = true, false),

@@ -1,0 +1,64 @@
+//! [`DeferredPeriod`]: what the limits need to know of a period that has left some of its time to a later bill.
+use crate::json::integer;
+use serde::{Deserialize, Serialize};
+
+/// The most periods whose limits one silence keeps apart. Beyond that, the oldest ones share the sum of their limits.
+pub const DEFERRED_PERIODS_MAX: usize = 32;
+
+/// A period with a minimum or a cap whose time is not all billed. Amounts are in the smallest unit of the currency.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeferredPeriod {
+    /// The end of its billed time, in Unix seconds.
+    pub end: u64,
+    /// What it has cost so far by the terms' estimates, before any limit.
+    #[serde(with = "integer")]
+    pub cost: i128,
+    /// Its minimum, or `i128::MIN` if it has none.
+    #[serde(with = "integer")]
+    pub lowest: i128,
+    /// Its highest amount, or `i128::MAX` if its deferred time cannot reach that.
+    #[serde(with = "integer")]
+    pub highest: i128,
+}
+
+impl DeferredPeriod {
+    pub(crate) const fn unlimited(end: u64) -> Self {
+        Self { end, cost: 0, lowest: i128::MIN, highest: i128::MAX }
+    }
+
+    pub(crate) const fn is_limited(&self) -> bool {
+        self.lowest != i128::MIN || self.highest != i128::MAX
+    }
+
+    /// Returns what it has cost beyond its minimum, or `i128::MAX` if it has none.
+    pub(crate) const fn surplus(&self) -> i128 {
+        if self.lowest == i128::MIN { i128::MAX } else { self.cost.saturating_sub(self.lowest) }
+    }
+
+    /// Returns what it can still cost before it reaches its highest amount.
+    pub(crate) fn room(&self) -> i128 {
+        self.highest.saturating_sub(self.cost).max(0)
+    }
+
+    /// Returns the part of a further cost that lies beyond its highest amount.
+    pub(crate) fn excess(&self, further: i128) -> i128 {
+        let beyond = |cost: i128| cost.saturating_sub(self.highest).max(0);
+        beyond(self.cost.saturating_add(further)).saturating_sub(beyond(self.cost))
+    }
+
+    /// Returns one period that stands for this one and the next.
+    pub(crate) fn joined(self, next: Self) -> Self {
+        let has_minimum = self.lowest != i128::MIN && next.lowest != i128::MIN;
+        Self {
+            end: next.end,
+            cost: self.cost.saturating_add(next.cost),
+            lowest: if has_minimum { self.lowest.saturating_add(next.lowest) } else { self.lowest.max(next.lowest) },
+            highest: self.highest.saturating_add(next.highest),
+        }
+    }
+
+    /// Returns the numbers of some periods for a hash.
+    pub(crate) fn numbers(periods: &[Self]) -> Vec<i128> {
+        periods.iter().flat_map(|it| [it.end.into(), it.cost, it.lowest, it.highest]).collect()
+    }
+}
