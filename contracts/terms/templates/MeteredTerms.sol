@@ -58,7 +58,7 @@ contract MeteredTerms is ITerms {
         int256 spotCap;
     }
 
-    /// @dev The parameters that make a register's prices up to `end`. Published prices are not carried, because they can be late too.
+    /// @dev The parameters that apply to a register up to `end`. Published prices are not carried, because they can be late too.
     struct Pricing {
         int256 end;
         Change[] prices;
@@ -67,12 +67,15 @@ contract MeteredTerms is ITerms {
         int256 spotSeconds;
         int256 spotFloor;
         int256 spotCap;
+        int128 maxPerHour;
     }
 
     /// @dev What the carry has of one register. The next bill may have other prices, which must not apply to the deferred time.
+    /// @param countsPerUnit What the prices refer to. It is negative for a credit.
     /// @param pricings What applies after the baseline, newest first.
     struct Progress {
         Baseline baseline;
+        int256 countsPerUnit;
         Pricing[] pricings;
     }
 
@@ -105,7 +108,7 @@ contract MeteredTerms is ITerms {
 
         bill.add("Standing charge", exactly(Calendar.prorated(input, p.standingCharge) * PRICE_SCALE * p.countsPerUnit));
         for (uint256 i = 0; i < count; i++) {
-            _addRegister(bill, input, p, i, all[i].baseline, _tariff(input, all[i], spot));
+            _addRegister(bill, input, p, i, all[i].baseline, _tariff(input, all[i], p.registers[i].counter, spot));
             _dropBilledPricings(all[i]);
         }
         bill.round(PRICE_SCALE * p.countsPerUnit);
@@ -131,8 +134,13 @@ contract MeteredTerms is ITerms {
 
     /// @dev Extends the newest pricing to the end of the input, or adds one if the parameters have changed.
     function _addPricing(Progress memory progress, Input memory input, Parameters memory p, Register memory register) private pure {
-        Pricing memory pricing = Pricing(input.start, register.prices, p.cycleSeconds, register.spotFactor, p.spotSeconds, p.spotFloor, p.spotCap);
+        Pricing memory pricing =
+            Pricing(input.start, register.prices, p.cycleSeconds, register.spotFactor, p.spotSeconds, p.spotFloor, p.spotCap, register.counter.maxPerHour);
         Pricing[] memory earlier = progress.pricings;
+        int256 countsPerUnit = register.isCredit ? -p.countsPerUnit : p.countsPerUnit;
+        require(earlier.length == 0 || countsPerUnit == progress.countsPerUnit, "unit or isCredit has changed");
+        progress.countsPerUnit = countsPerUnit;
+
         if (earlier.length == 0 || keccak256(abi.encode(earlier[0])) != keccak256(abi.encode(pricing))) {
             progress.pricings = new Pricing[](earlier.length + 1);
             for (uint256 i = 0; i < earlier.length; i++) progress.pricings[i + 1] = earlier[i];
@@ -142,10 +150,16 @@ contract MeteredTerms is ITerms {
     }
 
     /// @dev Returns the prices since the baseline. `spot` has the published prices for the newest pricing, which all registers share.
-    function _tariff(Input memory input, Progress memory progress, Window[] memory spot) private pure returns (Window[] memory tariff) {
+    /// It also raises the counter's limit to the highest one of that time.
+    function _tariff(Input memory input, Progress memory progress, Counter memory counter, Window[] memory spot)
+        private pure returns (Window[] memory tariff)
+    {
         for (uint256 i = 0; i < progress.pricings.length; i++) {
             Pricing memory it = progress.pricings[i];
-            Window[] memory prices = Tariffs.timeOfUse(it.prices, it.cycleSeconds, input.utcOffsets, progress.baseline.time, it.end);
+            if (it.maxPerHour > counter.maxPerHour) counter.maxPerHour = it.maxPerHour;
+            // The node also asks for the cost up to an earlier period's end, which this register may have passed.
+            int256 from = Math.min(progress.baseline.time, it.end);
+            Window[] memory prices = Tariffs.timeOfUse(it.prices, it.cycleSeconds, input.utcOffsets, from, it.end);
             if (it.spotFactor > 0) {
                 if (i > 0) spot = Tariffs.spot(input.series[input.series.length - 1], it.spotSeconds, it.spotFloor, it.spotCap, it.end, it.end);
                 prices = Tariffs.plus(prices, spot, it.spotFactor);

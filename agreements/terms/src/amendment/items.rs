@@ -112,6 +112,27 @@ fn with_parameters(
     Ok(all)
 }
 
+/// Checks that changes keep the unit of a meter that is already billed, and the direction of each register.
+fn check_registers(
+    drafter: &Drafter<'_>,
+    item: &Item,
+    sources: &[Source],
+    changes: &[ParameterChange],
+) -> Result<(), OfferError> {
+    let Some(first) = changes.first().filter(|_| drafter.kind() == Some(TemplateKind::Metered)) else { return Ok(()) };
+    let fixed = |parameters: &Bytes| -> Result<_, OfferError> {
+        let written = Value::Object(drafter.written(parameters, sources)?);
+        let registers = written["registers"].as_array().into_iter().flatten();
+        Ok((written["unit"].clone(), Vec::from_iter(registers.map(|it| it["isCredit"].clone()))))
+    };
+    if fixed(parameters_after(item, first.time))? != fixed(&first.parameters)? {
+        let reason = "a bill can include earlier readings, so `unit` and `isCredit` cannot change; end this agreement, and \
+                      make a new offer from that time";
+        return Err(invalid("parameters", reason));
+    }
+    Ok(())
+}
+
 /// Returns an item that starts after a time as if it had also had the changes from then until its start.
 ///
 /// A new item has such changes merged into its parameters, so only the `earlier` items show that they were signed.
@@ -239,6 +260,9 @@ impl AmendmentDraft<'_> {
                 let changes = with_parameters(&drafters.given, base, &old.sources, time, &file.parameters)?;
                 let is_changed = changes.iter().any(|it| it.parameters != *parameters_after(&item, it.time));
                 if is_changed {
+                    if time > item.from.max(self.offer.boundary(0)) {
+                        check_registers(&drafters.given, &item, &old.sources, &changes)?;
+                    }
                     set_changes(&mut item, changes, billed_until);
                     self.check_parts(&item)?;
                     self.changes_bills_after(time);

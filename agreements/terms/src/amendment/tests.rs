@@ -551,3 +551,11 @@ fn a_new_price_feed_serves_the_slot_that_starts_at_its_time() {
     let times = Vec::from_iter(deal.annex.items[0].sourceChanges.iter().map(|it| (it.source, it.time)));
     assert_eq!(times, [(1, NOW + 2 * HOUR - 1), (0, NOW + 2 * HOUR)]);
 }
+
+#[test]
+fn a_running_meter_keeps_its_unit_and_direction() {
+    let mut deal = Deal::new("metered", json!({}));
+    deal.decide(1);
+    deal.refuses(json!({"parameters": {"unit": "MWh"}}), "`unit` and `isCredit` cannot change");
+    deal.refuses(json!({"parameters": {"registers": [{"isCredit": true}]}}), "`unit` and `isCredit` cannot change");
+}

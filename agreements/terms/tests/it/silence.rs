@@ -1,6 +1,6 @@
 //! Meters that fall silent. The household draws 0.4 kW, so 30 days at 0.30 per kWh cost 86.40. Amounts are in cents.
 use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, regular, total};
-use pervade_terms::{Carry, DEFERRED_PERIODS_MAX, Evidence, Limits, series::Message};
+use pervade_terms::{Carry, DEFERRED_PERIODS_MAX, Evidence, Input, Limits, Period, series::Message};
 use serde_json::{Value, json};
 
 const MONTH: u64 = 30 * DAY;
@@ -329,8 +329,34 @@ fn late_spot_prices_count_for_a_late_meter_across_changes_of_the_tariff() {
 }
 
 #[test]
+fn a_lower_rating_does_not_apply_to_a_backlog() {
+    let mut agreement = daily_supply(2, |_| ());
+    let lowered = daily_supply(2, |file| file["parameters"]["registers"][0]["counter"]["maxPerHour"] = json!("5"));
+    agreement.change_at(START + DAY, &lowered);
+    assert_eq!(total(&after_backlog(&agreement, 2 * HOUR, &[daily(&[10_000, 1_000])])), (6_000 + 600, 0));
+}
+
+#[test]
+fn deferred_time_is_never_billed_in_another_unit_or_direction() {
+    let edits: [fn(&mut Value); 2] =
+        [|it| it["parameters"]["unit"] = json!("MWh"), |it| it["parameters"]["registers"][0]["isCredit"] = json!(true)];
+    for edit in edits {
+        let mut agreement = daily_supply(2, |_| ());
+        agreement.change_at(START + 12 * HOUR, &daily_supply(2, edit));
+        let mut input = Input::new(
+            &agreement.item,
+            Period { index: 0, start: START, end: START + DAY, is_last: false, seconds: DAY },
+            Carry::default(),
+        );
+        input.series = vec![Vec::new()];
+        let failure = agreement.terms.evaluate(&input).unwrap_err().to_string();
+        assert!(failure.contains("unit or isCredit has changed"), "{failure}");
+    }
+}
+
+#[test]
 fn a_bill_defers_nothing_if_the_carry_has_no_room_for_the_prices() {
-    // Each change of a price takes 64 of the carry's 24,576 bytes, and the rest of two price lists takes 928.
+    // Each change of a price takes 64 of the carry's 24,576 bytes, and the rest of two price lists takes 1,024.
     for (changes, deferred_seconds) in [(184, 4 * HOUR), (185, 0)] {
         let tariff = |value: &str| {
             let change =
