@@ -7,7 +7,7 @@ use crate::{
     Carry, Input, PARTS_MAX, Period,
     money::{parse_decimal, ucum_of},
     offer::{At, Description, Drafter, ItemTerms, OfferError, account, invalid, properties_of, resolve_source},
-    parameters::{Schema, TemplateKind, check_price_changes, omit_default_temperatures},
+    parameters::{Schema, TemplateKind, check_price_changes, match_price_notation, omit_default_temperatures},
     templates,
 };
 use alloy_primitives::{B256, Bytes};
@@ -104,7 +104,8 @@ fn with_parameters(
     let mut new = patched(&old, changes).at("parameters")?;
     let mut all = vec![ParameterChange { time, parameters: encode(&new)? }];
     for change in item.parameterChanges.iter().filter(|change| change.time > time) {
-        let later = decode(&change.parameters)?;
+        let mut later = decode(&change.parameters)?;
+        match_price_notation(&old, &mut later);
         new = rebased(&old, &new, &later);
         old = later;
         all.push(ParameterChange { time: change.time, parameters: encode(&new)? });

@@ -83,6 +83,23 @@ pub(crate) fn check_price_changes(
     Ok(())
 }
 
+/// Gives each register of `later` the notation of `old` if both have the same prices at all times.
+///
+/// One weekly tariff turns the prices of all registers into weekly lists, which would otherwise look like a change.
+pub(crate) fn match_price_notation(old: &Map<String, Value>, later: &mut Map<String, Value>) {
+    let steps = |register: &Value| {
+        let mut week = cycle(list(&register["prices"]), WEEKDAYS.len()).ok()?;
+        week.dedup_by(|next, previous| next["value"] == previous["value"]);
+        Some(week).filter(|it| !it.is_empty())
+    };
+    let (Some(old), Some(Value::Array(later))) = (old.get("registers"), later.get_mut("registers")) else { return };
+    for (old, later) in list(old).iter().zip(later) {
+        if steps(old).is_some_and(|week| Some(week) == steps(later)) {
+            later["prices"] = old["prices"].clone();
+        }
+    }
+}
+
 fn abbreviate_restarts(written: &mut Value, scales: Scales<'_>, span: &RangeInclusive<u64>) {
     let Some(Value::Array(schedule)) = written.get("restarts") else { return };
     let is_same = |stated: &Value, expanded: &Value| {

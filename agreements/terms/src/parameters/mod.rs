@@ -12,7 +12,7 @@ mod notation;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use defaults::{check_price_changes, omit_default_temperatures};
+pub(crate) use defaults::{check_price_changes, match_price_notation, omit_default_temperatures};
 pub use notation::Scales;
 pub(crate) use notation::{count_decimals, is_price_per, spot_decimals};
 
