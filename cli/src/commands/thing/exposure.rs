@@ -2,6 +2,7 @@
 use super::{AddArgs, alarm::private_description, merge, names, print_field};
 use crate::{CliError, account::Account};
 use alloy_primitives::U64;
+use pervade_bindings::percent_decoded;
 use pervade_rpc_types::ThingPage;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -25,8 +26,10 @@ impl BrokerTopic {
         let url = Url::parse(href).or_else(|_| Url::parse(base)?.join(href)).ok()?;
         let host = url.host_str()?.to_lowercase();
         let path = url.path().strip_prefix('/').unwrap_or_default();
-        let path = path.replace("%20", " ").replace("%7B", "{").replace("%7D", "}");
-        let filter = form["mqv:filter"].as_str().map_or(path, str::to_owned);
+        let path = String::from_utf8_lossy(&percent_decoded(path)).into_owned();
+        let named =
+            [&form["mqv:topic"], &form["mqv:filter"], &form["mqv:filter"][0]].into_iter().find_map(Value::as_str);
+        let filter = named.map_or(path, str::to_owned);
         (url.scheme().starts_with("mqtt") && !filter.is_empty()).then_some(Self { host, filter })
     }
 
@@ -121,23 +124,49 @@ fn filters_overlap(one: &str, other: &str) -> bool {
     loop {
         match (one.next(), other.next()) {
             (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
-            (Some(left), Some(right)) if covers(left, right) || covers(right, left) => {}
+            (Some(left), Some(right)) if levels_overlap(left, right) => {}
             _ => return false,
         }
     }
 }
 
-/// Returns whether one level of a filter, such as `plug-{{N}}`, matches `level`.
-fn covers(pattern: &str, level: &str) -> bool {
-    match (pattern.split_once("{{"), pattern.rsplit_once("}}")) {
-        (Some((prefix, _)), Some((_, suffix))) => level.starts_with(prefix) && level.ends_with(suffix),
-        _ => pattern == "+" || pattern == level,
+/// Returns whether some text matches two levels of filters, such as `plug-{{N}}` and `{{N}}-power`.
+fn levels_overlap(one: &str, other: &str) -> bool {
+    match (fixed_ends(one), fixed_ends(other)) {
+        (Some((start, end)), Some((other_start, other_end))) => {
+            (start.starts_with(other_start) || other_start.starts_with(start))
+                && (end.ends_with(other_end) || other_end.ends_with(end))
+        }
+        (Some((start, end)), None) => other.starts_with(start) && other.ends_with(end),
+        (None, Some((start, end))) => one.starts_with(start) && one.ends_with(end),
+        (None, None) => one == other,
     }
+}
+
+/// Returns the text before and after the placeholders or the wildcard of a level, if it has any.
+fn fixed_ends(level: &str) -> Option<(&str, &str)> {
+    if level == "+" {
+        return Some(("", ""));
+    }
+    Some((level.split_once("{{")?.0, level.rsplit_once("}}")?.1))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_topic_is_the_same_in_each_notation() {
+        let topic = |form: Value| BrokerTopic::of_form(&form, "").map(|it| it.filter);
+        for form in [
+            json!({"href": "mqtt://broker/kühl/1"}),
+            json!({"href": "mqtt://broker/k%c3%bchl/%31"}),
+            json!({"href": "mqtt://broker", "mqv:topic": "kühl/1"}),
+            json!({"href": "mqtt://broker", "mqv:filter": ["kühl/1"]}),
+        ] {
+            assert_eq!(topic(form).as_deref(), Some("kühl/1"));
+        }
+    }
 
     #[test]
     fn filters_overlap_if_a_topic_matches_both() {
@@ -146,6 +175,7 @@ mod tests {
             ("a/plug-{{ID}}", true),
             ("+/{{ID}}", true),
             ("a/#", true),
+            ("a/{{N}}-power", true),
             ("a/lamp-{{N}}", false),
             ("a/plug-1/state", false),
             ("b/#", false),
