@@ -293,9 +293,10 @@ impl SubscriptionManager {
             };
         }
 
-        // With the same description, owner and private feed, the running subscriptions only take the new settings.
+        // With the same description, generation, owner and private feed, the running subscriptions only take the new settings.
         let is_same = |subscribed: &SubscribedThing| {
             subscribed.registered.description == registered.description
+                && subscribed.registered.generation == registered.generation
                 && subscribed.principal == principal
                 && subscribed.private == private
         };
@@ -371,9 +372,11 @@ impl SubscriptionManager {
 
             let cache_version = operation == Operation::ObserveProperty && thing.is_read_via_subscription(&affordance);
             // Include the thing ID, because a description does not need to have an `id`. Include the tenant, so that a
-            // new owner does not inherit the previous one's session and queued messages.
+            // new owner does not inherit the previous one's session and queued messages. Include the generation, because
+            // the messages since a thing's retirement may belong to a private stream.
+            let generation = subscribed.registered.generation;
             let salt = private.map(|private| format!(" {}", private.salt)).unwrap_or_default();
-            let gateway = format!("{} {id} {tenant}{salt}", self.session_account());
+            let gateway = format!("{} {id} {generation} {tenant}{salt}", self.session_account());
             let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
             let mapping = thing.mapping(operation, &affordance).unwrap_or_default();
             let sessions = assignments::sessions(name, &thing, operation, &affordance);
