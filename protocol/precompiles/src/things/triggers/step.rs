@@ -178,7 +178,8 @@ fn latch(
     if !(may_omit && reading.is_remembered && latch.is_raised == before.is_raised) {
         latch.advance(reading.present_ms(frame).unwrap_or_default(), before.is_raised && latch.is_raised);
         latch.hold_sustained_run();
-        latch.is_complete |= may_omit && reading.latest_ms.is_none();
+        // A latest value from the future would make the next readings late once its time is near.
+        latch.is_complete |= may_omit && (reading.latest_ms.is_none() || reading.present_ms(frame).is_none());
         frame.store(THINGS_ADDRESS, slot, latch.word())?;
     }
     Ok((latch.is_raised && !before.is_raised).then_some(firing))

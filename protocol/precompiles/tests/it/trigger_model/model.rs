@@ -51,6 +51,8 @@ struct Subject {
     /// The time of the newest reading that the trigger has evaluated.
     watermark: u64,
     is_raised: bool,
+    /// Whether a reading from the future has been evaluated, so that a threshold no longer uses the latest value.
+    has_been_ahead: bool,
     /// The times of the readings that have completed a sustained run, or continued an excursion after its firing.
     held: Vec<u64>,
     /// The times of the consecutive readings beyond the limit that end with the newest one, each with the
@@ -256,10 +258,11 @@ impl Model {
         let Verdict { is_beyond, is_back } = compare(t, &reading);
         let subject = self.s.subjects.entry((reading.thing, reading.subject)).or_default();
         let is_filtered = !t.mappingId.is_zero() || t.minTrustLevel as u8 > TrustLevel::Gateway as u8 || t.endTime != 0;
-        if t.kind == Kind::Threshold && !is_filtered && !self.is_private {
+        if t.kind == Kind::Threshold && !is_filtered && !self.is_private && !subject.has_been_ahead {
             subject.held.extend((subject.is_raised && self.s.previous > subject.watermark).then_some(self.s.previous));
             subject.watermark = subject.watermark.max(self.s.previous);
         }
+        subject.has_been_ahead |= is_ahead;
         if time < subject.watermark {
             let ends_run = !is_beyond && t.kind == Kind::Sustained && t.minReadings != 1;
             let is_in_run = t.kind == Kind::Sustained && subject.run.iter().any(|it| it.0 - it.1 <= time);

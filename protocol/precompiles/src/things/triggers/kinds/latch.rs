@@ -26,7 +26,7 @@ pub(crate) struct Latch {
     pub(crate) newest_ms: u64,
     /// Whether the trigger has fired, and no reading has been back since.
     pub(crate) is_raised: bool,
-    /// Whether a `Threshold` records every reading because its thing has no latest values.
+    /// Whether a `Threshold` records every reading because its thing has no latest values, or has had one from the future.
     pub(crate) is_complete: bool,
     /// The time of the newest reading that has completed a sustained run, or continued an excursion after its firing.
     /// An earlier one that is back may split either in two.

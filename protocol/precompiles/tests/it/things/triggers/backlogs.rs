@@ -402,3 +402,15 @@ fn stray_fix_from_the_future_is_not_confirmed_by_its_duplicate() {
         fence_calls(&[(now - 120, false), (now - 60, false), (now + 300, true), (now + 300, true), (now, false)]);
     assert_eq!(calls, [FiringKind::Backlog]);
 }
+
+#[test]
+fn reading_from_the_future_makes_no_other_one_late_when_its_time_comes() {
+    let mut world = with_tolerant_clock();
+    let now = START - EPOCH;
+    world.create(world.on_temperature(TriggerKind::Threshold));
+    world.report(&[(now + 50, 4)]);
+    assert_eq!(world.wait(25), []);
+    world.report(&[(now + 25, 12)]);
+    world.report(&[(now + 26, 12)]);
+    assert_eq!(Vec::from_iter(world.deliver().iter().map(|it| it.late)), [false]);
+}
