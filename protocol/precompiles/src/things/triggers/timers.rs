@@ -22,6 +22,7 @@ use crate::{
     things::{
         IThings::{Firing, FiringKind, SuspensionReason, TriggerKind, TriggerStatus},
         Result, balances,
+        entry::Thing,
         queue::{self, QueueEntry, ScheduledCall},
         uptime::Clock,
         wheel,
@@ -226,6 +227,11 @@ fn check_subject(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Res
         TimerCheck::Wait(deadline) => wheel::put(frame, deadline, trigger.owner, timer(trigger, key)),
         TimerCheck::Fire(deadline) => {
             let [thing, subject] = load_names(frame, trigger, slot)?;
+            // Retiring an instance does not end the triggers of its fleet.
+            if thing != trigger.config.thing && !Thing::at(frame, thing)?.is_registered() {
+                monitor.cancel();
+                return frame.store(THINGS_ADDRESS, slot, monitor.word());
+            }
             let firing =
                 Firing { thing, subject, timeMs: to_ms(deadline), ..trigger.notice(frame, FiringKind::Triggered, 0) };
             trigger.fire(frame, &firing)

@@ -414,3 +414,17 @@ fn reading_from_the_future_makes_no_other_one_late_when_its_time_comes() {
     world.report(&[(now + 26, 12)]);
     assert_eq!(Vec::from_iter(world.deliver().iter().map(|it| it.late)), [false]);
 }
+
+#[test]
+fn retired_device_of_a_fleet_does_not_fall_silent() {
+    let mut world = World::new();
+    let (fleet, [retired, other]) = world.fleet();
+    world.create(Trigger { thing: fleet, duration: 20, ..world.on_temperature(TriggerKind::Silence) });
+    world.report_of(retired, &[(0, 4)]);
+    world.report_of(other, &[(0, 4)]);
+    world.send(OWNER, &IThings::retireCall { thing: retired });
+    let calls = world.wait(20);
+    let silent = calls.iter().filter(|it| it.kind == FiringKind::Triggered);
+    assert_eq!(Vec::from_iter(silent.map(|it| it.thing)), [other]);
+    assert!(world.is_idle());
+}
