@@ -49,7 +49,7 @@ pub(super) struct Alarm {
     /// The contract that owns the trigger.
     pub(super) contract: Address,
     pub(super) stream: Option<AlarmStream>,
-    /// The value, unless it is private.
+    /// The value, unless it is private or the firing is unknown.
     pub(super) value: Option<f64>,
     pub(super) time_ms: u64,
     /// The block that delivered the firing.

@@ -80,8 +80,8 @@ impl CatalogHandle {
     /// Returns an error if the thread cannot be created.
     pub fn start(spec: Arc<ChainSpec>, storage: Storage) -> io::Result<Self> {
         let shared = Arc::<Shared>::default();
-        let (columns, changed_fleets, outdated) = Default::default();
-        let follower = Follower { spec, storage, shared: shared.clone(), columns, changed_fleets, outdated };
+        let (columns, changed_fleets, outdated, watchers) = Default::default();
+        let follower = Follower { spec, storage, shared: shared.clone(), columns, changed_fleets, outdated, watchers };
         let thread = thread::Builder::new().name("catalog".into()).spawn(|| follower.run())?;
         Ok(Self { shared, thread: Some(thread) })
     }
@@ -118,6 +118,8 @@ type Result<T = ()> = std::result::Result<T, Interruption>;
 struct AlarmTrigger {
     kind: AlarmKind,
     contract: Address,
+    thing: B256,
+    subject: B256,
     stream: Option<AlarmStream>,
     has_ended: bool,
 }
@@ -132,6 +134,8 @@ struct Follower {
     changed_fleets: BTreeSet<B256>,
     /// The instances that must be read again.
     outdated: Vec<B256>,
+    /// The triggers that have raised an alarm, by the thing or fleet that they watch.
+    watchers: HashMap<B256, BTreeSet<u64>>,
 }
 
 impl Follower {
@@ -140,6 +144,7 @@ impl Follower {
         while let Err(Interruption::Storage(error)) = self.follow() {
             tracing::warn!(%error, "failed to update the catalog of things; loading it again");
             *self.shared.catalog.write() = Catalog::default();
+            self.watchers.clear();
             thread::park_timeout(RETRY);
         }
     }
@@ -170,7 +175,10 @@ impl Follower {
         let mut is_starting = true;
         loop {
             let lag = self.wait_for_index(None)?.saturating_sub(done);
-            is_starting &= lag > 0;
+            if is_starting && lag == 0 {
+                is_starting = false;
+                self.restore_pruned_alarms()?;
+            }
             self.shared.catalog.write().is_loading = is_starting || lag > STEP_BLOCKS_MAX;
             if self.refresh_instances()? && lag == 0 {
                 continue;
@@ -198,10 +206,14 @@ impl Follower {
     }
 
     /// Reads the alarms up to block `last`. The log index skips the firings of other kinds, which can be frequent.
-    fn load_alarms(&self, last: u64) -> Result {
+    fn load_alarms(&mut self, last: u64) -> Result {
         let mut triggers = Vec::new();
         while let Some(record) = self.trigger(triggers.len() as u64 + 1)? {
-            triggers.push(AlarmKind::of(record.trigger.kind).is_some());
+            let is_alarm = AlarmKind::of(record.trigger.kind).is_some();
+            triggers.push(is_alarm);
+            if is_alarm && record.firings > 0 && record.status != TriggerStatus::Ended {
+                self.watchers.entry(record.trigger.thing).or_default().insert(triggers.len() as u64);
+            }
         }
         let ids = (1_u64..).zip(triggers).filter(|(_, is_alarm)| *is_alarm);
         let ids: Vec<B256> = ids.map(|(id, _)| U256::from(id).into()).collect();
@@ -222,7 +234,61 @@ impl Follower {
                 self.shared.catalog.write().is_truncated = true;
             }
         }
-        blocks.into_iter().try_for_each(|block| self.apply_firings(block, &self.logs(block)?))
+        for block in blocks {
+            let logs = self.logs(block)?;
+            self.apply_firings(block, &logs)?;
+        }
+        Ok(())
+    }
+
+    /// Lists the alarms that are still open, but whose firings were in blocks that the node no longer has.
+    fn restore_pruned_alarms(&self) -> Result {
+        let first = self.storage.first_block();
+        if first == 0 {
+            return Ok(());
+        }
+        let catalog = self.shared.catalog.read();
+        // The state does not show the conditions of private devices.
+        let has_private = self.watchers.iter().any(|(watched, ids)| !ids.is_empty() && catalog.get(watched).is_none());
+        let things = Vec::from_iter(catalog.entries().iter().map(|entry| (entry.thing, entry.registration.fleet)));
+        drop(catalog);
+        self.shared.catalog.write().is_truncated |= has_private;
+        things.into_iter().try_for_each(|(thing, fleet)| self.restore_alarms(thing, fleet, first))
+    }
+
+    /// Opens an alarm for each condition of a thing that the state shows, and that has none. Its firing is unknown, so it
+    /// has no value, and is dated by `block`.
+    fn restore_alarms(&self, thing: B256, fleet: Option<B256>, block: u64) -> Result {
+        let watchers = fleet.iter().chain([&thing]).filter_map(|watched| self.watchers.get(watched));
+        let ids = Vec::from_iter(watchers.flatten().copied());
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let filter = ObservationFilter { sources: vec![thing], ..Default::default() };
+        let latest = self.storage.latest_retained_observations(&ObservationQuery::new(filter, SERIES_MAX))?.found;
+        let time_ms = self.storage.header(block)?.map_or(0, |header| header.timestamp * 1_000);
+        let open = self.shared.catalog.read().alarms.open_of_thing(thing);
+        for id in ids {
+            let Some(AlarmTrigger { kind, contract, subject, .. }) = self.alarm_trigger(id)? else { continue };
+            let subjects = BTreeSet::from_iter(latest.iter().map(|it| it.record.subject).chain([thing, subject]));
+            for key in subjects.into_iter().map(|subject| AlarmKey { thing, trigger: id, subject }) {
+                if !open.contains(&key) && self.is_raised(key)? {
+                    let alarm = Alarm {
+                        key,
+                        kind,
+                        contract,
+                        stream: None,
+                        value: None,
+                        time_ms,
+                        block,
+                        is_late: false,
+                        is_open: true,
+                    };
+                    self.shared.catalog.write().raise(alarm);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Applies the blocks from `first` to `last`.
@@ -306,6 +372,7 @@ impl Follower {
             self.shared.catalog.write().remove(&thing);
             return Ok(());
         };
+        let fleet = record.fleet;
         let registration = Registration {
             title: title(&record.description),
             id: record.id,
@@ -325,6 +392,10 @@ impl Follower {
             if page.next.is_some() {
                 let query = ObservationQuery { order: ObservationOrder::Time, direction: Direction::Backward, ..query };
                 self.observe(&self.storage.observations(&query)?.found)?;
+            }
+            // A fleet's trigger keeps the state of a device that is retired and enrolled again.
+            if record.generation > 1 {
+                self.restore_alarms(thing, fleet, view.number())?;
             }
         }
         Ok(())
@@ -373,6 +444,8 @@ impl Follower {
         Ok(Some(AlarmTrigger {
             kind,
             contract: record.owner,
+            thing: id,
+            subject: record.trigger.subject,
             stream,
             has_ended: record.status == TriggerStatus::Ended,
         }))
@@ -384,11 +457,20 @@ impl Follower {
         Ok(things::is_trigger_raised(&self.spec, &view, view.number(), U256::from(trigger), thing, subject)?)
     }
 
-    fn apply_firings(&self, block: u64, logs: &[Log]) -> Result {
+    fn apply_firings(&mut self, block: u64, logs: &[Log]) -> Result {
         let mut triggers = BTreeMap::new();
         for id in logs.iter().filter_map(|log| subject_of(log, &TRIGGER_EVENTS)).collect::<BTreeSet<_>>() {
             let id: u64 = U256::from_be_bytes(id.0).saturating_to();
             triggers.extend(self.alarm_trigger(id)?.map(|trigger| (id, trigger)));
+        }
+
+        for (id, trigger) in &triggers {
+            let watchers = self.watchers.entry(trigger.thing).or_default();
+            if trigger.has_ended {
+                watchers.remove(id);
+            } else {
+                watchers.insert(*id);
+            }
         }
 
         let firings = logs.iter().filter(|log| log.topics().first() == Some(&IThings::Triggered::SIGNATURE_HASH));
