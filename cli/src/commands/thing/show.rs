@@ -94,6 +94,13 @@ pub(super) async fn show(args: &NameArgs) -> Result<(), CliError> {
         let label = if expiry < now { "expired" } else { "granted" };
         print_field(label, &format!("{consumer} {}", Operation::names(operations).join(", ")));
     }
+    let oldest = node.oldest_log_block().await?;
+    if oldest > 1 {
+        print_field(
+            "note",
+            &format!("grants from before block {oldest} are not listed, because the node lacks those blocks"),
+        );
+    }
 
     let gateway_problems = watch::gateway_problems(&node, name).await?;
     gateway_problems.new_since(&Default::default()).iter().for_each(|line| print_field("problem", line));

@@ -106,8 +106,16 @@ pub(super) fn explain_all(path: &mut PathBuilder<'_>, device: &Device) -> Result
         }
     }
 
+    let is_pruned = stores.storage().first_block() > 0;
+    if is_pruned {
+        path.note(
+            "triggers from blocks that this node lacks are not listed; use `pervade explain --trigger` for those",
+        );
+    }
     if ids.is_empty() {
-        path.note("no trigger on it was found; `pervade thing alarm` creates one");
+        if !is_pruned {
+            path.note("no trigger on it was found; `pervade thing alarm` creates one");
+        }
         return Ok(());
     }
     STAGES
