@@ -251,6 +251,12 @@ async fn enroll(args: &EnrollArgs) -> Result<(), CliError> {
         let things = account.send(THINGS_ADDRESS, &IThings::enrollCall { fleet: name, instances }).await?;
         things.iter().zip(chunk).for_each(|(thing, (id, _))| print_field("thing", &format!("{thing}  {id}")));
     }
+    if args.waiting && !checked.is_empty() {
+        print_field(
+            "note",
+            "their earlier messages stay dead letters until you run `pervade thing replay` for the fleet",
+        );
+    }
     Ok(())
 }
 

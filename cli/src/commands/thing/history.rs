@@ -165,8 +165,14 @@ pub(super) async fn resolve(node: &Remote, name: &NameArgs) -> Result<(B256, boo
         Some(thing) => thing,
         None => node.call("pervade_resolveThing", json!([name.thing, name.owner, true])).await?,
     };
-    let is_fleet = names::is_fleet(&name.thing)
-        || names::get(node, thing).await?.is_some_and(|registered| names::has_devices(&registered));
+    let registered = names::get(node, thing).await?;
+    if let Some(registered) = registered.as_ref().filter(|_| names::parse_identifier(&name.thing).is_none()) {
+        let earlier = pervade_contracts::thing_name(registered.owner, &name.thing);
+        if earlier != thing && names::id_of(node, earlier).await?.is_some() {
+            eprintln!("warning: a retired public thing had the same ID; for its readings, name {earlier} instead");
+        }
+    }
+    let is_fleet = names::is_fleet(&name.thing) || registered.is_some_and(|it| names::has_devices(&it));
     Ok((thing, is_fleet))
 }
 
