@@ -564,12 +564,12 @@ fn a_running_meter_keeps_its_unit_and_direction() {
 fn a_later_weekly_tariff_keeps_the_new_price_of_another_register() {
     let register = |value: &str| json!({"counter": {"maxPerHour": "43"}, "prices": [{"value": value}]});
     let deal = || {
-        let mut world = World::new("metered").with(json!({"period": "24h", "periods": 3}));
-        world.file.sources.push(world.file.sources[0].clone());
-        Deal::of(world.with(json!({"parameters.registers": [register("0.30"), register("0.10")]})))
+        let source = World::new("metered").file["sources"][0].clone();
+        let registers = [register("0.30"), register("0.10")];
+        Deal::new("metered", json!({"sources": [source, source], "parameters.registers": registers}))
     };
     let office = json!([{"from": "Mon-Fri 08:00", "value": "0.40"}, {"from": "18:00", "value": "0.20"}]);
-    let change = |hours: u64, index: &str, prices: &Value| json!({"from": at(hours), "parameters": {"registers": {index: {"prices": prices}}}});
+    let change = |hours: u64, index: &str, prices: &Value| json!({"from": format!("+{hours}h"), "parameters": {"registers": {index: {"prices": prices}}}});
     let [earlier, later] = [change(24, "1", &json!([{"value": "0.02"}])), change(48, "0", &office)];
     let signed = |files: [&Value; 2]| {
         let mut deal = deal();
