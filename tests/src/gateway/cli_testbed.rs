@@ -96,6 +96,17 @@ impl CliTestbed {
         Ok(())
     }
 
+    /// Like [`Self::restart`], but calls a function while the node is stopped.
+    ///
+    /// # Errors
+    /// Returns an error if the function fails, or the node fails to restart.
+    pub async fn restart_after(&mut self, work: impl FnOnce() -> eyre::Result<()>) -> eyre::Result<()> {
+        self.node.kill()?;
+        work()?;
+        self.node = RunningNode::start_at(&self.options, self.node.ports).await?;
+        Ok(())
+    }
+
     /// Builds a `pervade` command that runs in the `contracts` directory. `BROKER` is replaced by the broker's URL.
     ///
     /// # Errors

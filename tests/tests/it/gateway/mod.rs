@@ -7,6 +7,7 @@ mod device_list;
 mod devices;
 mod explain;
 mod flaws;
+mod generations;
 mod link;
 mod offline;
 mod parity;
