@@ -341,8 +341,14 @@ fn deferred_time_is_never_billed_in_another_unit_or_direction() {
     let edits: [fn(&mut Value); 2] =
         [|it| it["parameters"]["unit"] = json!("MWh"), |it| it["parameters"]["registers"][0]["isCredit"] = json!(true)];
     for edit in edits {
-        let mut agreement = daily_supply(2, |_| ());
-        agreement.change_at(START + 12 * HOUR, &daily_supply(2, edit));
+        let draft = |edit: fn(&mut Value)| {
+            daily_supply(2, |file| {
+                file["sources"] = json!([{"device": "urn:meter", "unit": "W.h", "decimals": 0}]);
+                edit(file);
+            })
+        };
+        let mut agreement = draft(|_| ());
+        agreement.change_at(START + 12 * HOUR, &draft(edit));
         let mut input = Input::new(
             &agreement.item,
             Period { index: 0, start: START, end: START + DAY, is_last: false, seconds: DAY },

@@ -41,7 +41,7 @@ async fn long_a_thing_that_returns_publishes_nothing_of_its_private_time() -> ey
     testbed.run(&add)?;
     let values = async || -> eyre::Result<Vec<f64>> {
         let all = testbed.temperatures(thing).await?;
-        Ok(all.iter().filter_map(|it| it["observation"]["value"].as_str()?.parse().ok()).collect())
+        Ok(all.iter().filter_map(|it| it["observation"]["value"].as_f64()).collect())
     };
     wait_until("a reading of the new generation", async || {
         testbed.publish("a", payload(2)).await?;
