@@ -13,7 +13,7 @@ pub struct DeferredPeriod {
     /// What it has cost so far by the terms' estimates, before any limit.
     #[serde(with = "integer")]
     pub cost: i128,
-    /// Its minimum, or `i128::MIN` if it has none.
+    /// Its lowest amount, or `i128::MIN` if that is no minimum and its deferred time cannot reach it.
     #[serde(with = "integer")]
     pub lowest: i128,
     /// Its highest amount, or `i128::MAX` if its deferred time cannot reach that.

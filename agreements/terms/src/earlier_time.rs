@@ -13,6 +13,8 @@ const UNBOUNDED: Range = exactly(i128::MAX);
 pub(crate) struct EarlierTime {
     /// The periods, oldest first, each with the part of the bill up to its end.
     periods: Vec<(DeferredPeriod, Range)>,
+    /// What the terms defer again of those periods.
+    deferred: Range,
     /// The end of the bill's own time, in Unix seconds.
     end: u64,
 }
@@ -23,30 +25,67 @@ impl EarlierTime {
     pub(crate) fn of(terms: &Terms, input: &Input, bill: &Bill, limits: Limits) -> Self {
         let end = input.period.end;
         let mut periods = input.carry.periods.clone();
-        let has_own_limit = limits.lowest > 0 || reaches_cap(bill, limits);
+        let reach = reach_of(bill.amount, bill.deferred_amount);
+        let has_own_limit = limits.lowest > 0 || reach.least < limits.lowest || reach.most > limits.highest;
         if periods.is_empty() && has_own_limit && input.carry.deferred_seconds > 0 {
             periods.push(DeferredPeriod::unlimited(input.period.start));
         }
 
         let billed_until = end.saturating_sub(bill.deferred_seconds);
         let unknown = Range { least: bill.amount.least.min(0), estimate: 0, most: bill.amount.most.max(0) };
-        let with_cost = |period: DeferredPeriod| {
-            let earlier = input.until(period.end, period.end <= billed_until);
-            (period, terms.evaluate(&earlier).map_or(unknown, |it| it.amount))
-        };
-        Self { periods: periods.into_iter().map(with_cost).collect(), end }
+        let mut earlier = Self { end, ..Self::default() };
+        for period in periods {
+            let part = terms.evaluate(&input.until(period.end, period.end <= billed_until)).ok();
+            earlier.deferred = part.as_ref().map(|it| it.deferred_amount).unwrap_or_default();
+            earlier.periods.push((period, part.map_or(unknown, |it| it.amount)));
+        }
+        earlier
     }
 
     /// Makes a bill charge each period within its limits, and records the periods that it defers.
     /// Returns the estimate that the lines add up to.
     pub(crate) fn apply(&self, bill: &mut Bill, limits: Limits) -> i128 {
         let total = bill.amount;
-        bill.periods = self.deferred_periods(bill, limits);
-        let stated = self.charge_minimum(bill, limits.lowest);
+        let own = self.own_period(bill, limits);
+        bill.periods = self.deferred_periods(own, bill.deferred_seconds);
+        // Without earlier time, only a minimum needs more than the limits of the whole bill.
+        let floor = if own.lowest > 0 || !self.periods.is_empty() { own.lowest } else { i128::MIN };
+        let stated = self.charge_minimum(bill, floor);
         if !self.periods.is_empty() {
-            self.remove_excess(&mut bill.amount, total, limits.highest);
+            self.remove_excess(&mut bill.amount, total, limits);
+            self.narrow(&mut bill.amount, total);
         }
         stated
+    }
+
+    /// Returns the bill's own period, with those limits that the terms can pass in it.
+    fn own_period(&self, bill: &Bill, limits: Limits) -> DeferredPeriod {
+        let cost = self.cost();
+        let all = reach_of(bill.amount, bill.deferred_amount);
+        let earlier = reach_of(exactly(cost.least), self.deferred);
+        // The default limits are what the terms can bill, which differs a little from one call to the next.
+        let slack = |limit: i128| (limit.saturating_abs() / 100).saturating_add(2);
+        let has_floor = all.least.saturating_sub(earlier.least) < limits.lowest.saturating_sub(slack(limits.lowest));
+        let has_cap = all.most.saturating_sub(earlier.most) > limits.highest.saturating_add(slack(limits.highest));
+        DeferredPeriod {
+            end: self.end,
+            cost: bill.amount.estimate.saturating_sub(cost.estimate),
+            lowest: if limits.lowest > 0 || has_floor { limits.lowest } else { i128::MIN },
+            highest: if has_cap { limits.highest } else { i128::MAX },
+        }
+    }
+
+    /// Returns the sum of the widths of the costs up to each period's end.
+    fn doubt(&self) -> i128 {
+        self.periods.iter().map(|(_, it)| it.most.saturating_sub(it.least)).fold(0, i128::saturating_add)
+    }
+
+    /// Keeps a small gap from causing a large hold. No charge changes by more than the costs from which it follows.
+    fn narrow(&self, amount: &mut Range, total: Range) {
+        let bound = |cost: i128| amount.estimate.saturating_add(cost.saturating_sub(total.estimate));
+        let least = amount.least.max(bound(total.least).saturating_sub(self.doubt()));
+        let most = amount.most.min(bound(total.most).saturating_add(self.doubt()));
+        *amount = Range { least, most, ..*amount };
     }
 
     fn cost(&self) -> Range {
@@ -66,18 +105,12 @@ impl EarlierTime {
         })
     }
 
-    /// Returns the periods of which a bill of the terms defers some time, or none if none of them has a limit.
-    fn deferred_periods(&self, bill: &Bill, limits: Limits) -> Vec<DeferredPeriod> {
-        let own = DeferredPeriod {
-            end: self.end,
-            cost: bill.amount.estimate.saturating_sub(self.cost().estimate),
-            lowest: if limits.lowest > 0 { limits.lowest } else { i128::MIN },
-            highest: if reaches_cap(bill, limits) { limits.highest } else { i128::MAX },
-        };
-        let billed_until = self.end.saturating_sub(bill.deferred_seconds);
+    /// Returns the periods of which the bill defers some time, or none if none of them has a limit.
+    fn deferred_periods(&self, own: DeferredPeriod, deferred_seconds: u64) -> Vec<DeferredPeriod> {
+        let billed_until = self.end.saturating_sub(deferred_seconds);
         let open = self.shares().filter(|(period, _)| period.end > billed_until);
         let updated = open.map(|(it, share)| DeferredPeriod { cost: it.cost.saturating_add(share.estimate), ..it });
-        let mut periods = Vec::from_iter(updated.chain((bill.deferred_seconds > 0).then_some(own)));
+        let mut periods = Vec::from_iter(updated.chain((deferred_seconds > 0).then_some(own)));
         if periods.len() > DEFERRED_PERIODS_MAX {
             let oldest = periods.remove(0);
             periods[0] = oldest.joined(periods[0]);
@@ -85,20 +118,19 @@ impl EarlierTime {
         if periods.iter().any(DeferredPeriod::is_limited) { periods } else { Vec::new() }
     }
 
-    /// Makes a bill charge its own time at least `lowest`, and each earlier period only beyond its minimum.
+    /// Makes a bill charge its own time at least `floor`, and each earlier period only beyond its minimum.
     /// Returns the estimate that the lines add up to.
-    fn charge_minimum(&self, bill: &mut Bill, lowest: i128) -> i128 {
+    fn charge_minimum(&self, bill: &mut Bill, floor: i128) -> i128 {
         let stated = bill.amount;
         let cost = self.cost();
-        let floor = if lowest > 0 { lowest } else { i128::MIN };
         let charges = self.shares().map(|(period, share)| beyond_minimum(share.estimate, period.surplus()));
         let charged = charges.fold(0, i128::saturating_add);
         bill.amount = stated.map(|total| charged.saturating_add(total.saturating_sub(cost.estimate).max(floor)));
 
-        let doubt = self.periods.iter().map(|(_, it)| it.most.saturating_sub(it.least)).fold(0, i128::saturating_add);
+        let doubt = self.doubt();
         if doubt > 0 {
             // The pooled surplus assumes that no period has a credit which another one's cost hides.
-            let has_credit = self.shares().any(|(period, share)| share.estimate < 0 && period.lowest > 0);
+            let has_credit = self.shares().any(|(period, share)| share.estimate < 0 && period.lowest != i128::MIN);
             let unpooled_most = if has_credit { bill.amount.most.saturating_add(doubt) } else { i128::MIN };
             let Range { least, most, .. } = self.pooled_charge(stated, floor);
             let estimate = bill.amount.estimate;
@@ -139,14 +171,16 @@ impl EarlierTime {
     }
 
     /// Takes off an amount what each period has cost beyond its highest amount. `total` is what the terms have billed.
-    fn remove_excess(&self, amount: &mut Range, total: Range, highest: i128) {
+    fn remove_excess(&self, amount: &mut Range, total: Range, limits: Limits) {
+        let highest = limits.highest;
         let cost = self.cost();
         let excess = |total: i128, earlier: i128, share_of: fn(Range) -> i128| {
             let own = total.saturating_sub(earlier).saturating_sub(highest).max(0);
             self.shares().map(|(period, share)| period.excess(share_of(share))).fold(own, i128::saturating_add)
         };
-        // A period that has an excess still costs all that it had room for.
+        // A period that has an excess still costs all that it had room for, less what the others can credit.
         let room = self.periods.iter().map(|(period, _)| period.room()).fold(highest, i128::min);
+        let room = self.periods.iter().fold(room, |room, _| room.saturating_add(limits.lowest.min(0)));
 
         let estimate = amount.estimate.saturating_sub(excess(total.estimate, cost.estimate, |it| it.estimate));
         let least = amount.least.saturating_sub(excess(total.least, cost.least, |it| it.most));
@@ -159,9 +193,13 @@ const fn exactly(amount: i128) -> Range {
     Range { least: amount, estimate: amount, most: amount }
 }
 
-/// Returns whether a bill of the terms and the time that it defers can exceed the highest amount.
-fn reaches_cap(bill: &Bill, limits: Limits) -> bool {
-    bill.amount.most.saturating_add(bill.deferred_amount.most.max(0)) > limits.highest
+/// Returns the bounds of an amount together with what its deferred time can add.
+fn reach_of(amount: Range, deferred: Range) -> Range {
+    Range {
+        least: amount.least.saturating_add(deferred.least.min(0)),
+        most: amount.most.saturating_add(deferred.most.max(0)),
+        ..amount
+    }
 }
 
 /// Returns what a further cost adds to a period that has paid at least its minimum.

@@ -218,16 +218,20 @@ fn each_period_keeps_its_own_limits_however_late_the_readings_are() {
     }
 }
 
-#[test]
-fn a_credit_does_not_hide_the_minimum_of_a_silent_period() {
-    let mut agreement = daily_supply(3, |file| {
+fn with_export(days: usize) -> Agreement {
+    daily_supply(days, |file| {
         let import = file["parameters"]["registers"][0].clone();
         let mut export = import.clone();
         export["isCredit"] = json!(true);
         export["label"] = json!("Export");
         file["parameters"]["registers"] = json!([import, export]);
         file["sources"] = json!([{"device": "urn:import"}, {"device": "urn:export"}]);
-    });
+    })
+}
+
+#[test]
+fn a_credit_does_not_hide_the_minimum_of_a_silent_period() {
+    let mut agreement = with_export(3);
     agreement.limits.lowest = 500;
     let sources = [daily(&[2_000, 0, 2_000]), daily(&[0, 1_000, 0])];
     assert_eq!(total(&after_backlog(&agreement, 12 * HOUR, &sources)), (1_200 + 500 + 1_200, 0));
@@ -239,6 +243,49 @@ fn a_credit_does_not_hide_the_minimum_of_a_silent_period() {
     let second = agreement.bill(1, &first.next(), &known(12, 48));
     let third = agreement.bill(2, &second.next(), &known(72, 72));
     assert_eq!(total(&[first, second, third]), (1_200 + 500 + 1_200, 0));
+}
+
+#[test]
+fn a_late_credit_keeps_the_floor_of_its_period() {
+    let sources = [daily(&[2_000, 0, 2_000]), daily(&[0, 2_000, 0])];
+    for lowest in [-300, 0] {
+        let mut agreement = with_export(3);
+        agreement.limits.lowest = lowest;
+        assert_eq!(total(&after_backlog(&agreement, 12 * HOUR, &sources)), (1_200 + lowest + 1_200, 0));
+    }
+}
+
+/// Returns the readings that are not strictly between two hours.
+fn with_gap(mut all: Vec<Message>, from: usize, to: usize) -> Vec<Message> {
+    all.drain(from + 1..to);
+    all
+}
+
+#[test]
+fn the_default_limits_hold_nothing_of_a_long_gap() {
+    for days in [3, 4, 5] {
+        let meter = with_gap(daily(&vec![30_000; days]), 12, 24 * days - 21);
+        assert_eq!(total(&daily_supply(days, |_| ()).bills(&[meter])), (18_000 * days as i128, 0), "{days} days");
+    }
+}
+
+#[test]
+fn the_range_of_a_gap_allows_for_a_cap_in_one_period_and_a_credit_in_another() {
+    let mut agreement = with_export(4);
+    agreement.limits.highest = 1_000;
+    let sources = [daily(&[0, 10_000, 0, 0]), daily(&[0, 0, 2_000, 0])].map(|it| with_gap(it, 12, 75));
+    let (due, held) = total(&agreement.bills(&sources));
+    assert!((due..=due + held).contains(&(1_000 - 1_200)), "{due} and {held}");
+}
+
+#[test]
+fn a_small_gap_in_a_backlog_holds_little() {
+    let mut agreement = daily_supply(4, |_| ());
+    agreement.limits = Limits { lowest: 200, highest: 500, tolerance: 0, ..agreement.limits };
+    // The 2 kWh of the gap cost 0.50, and can belong to either day.
+    let meter = with_gap(daily(&[2_000, 1_000, 0, 500]), 46, 50);
+    let (due, held) = total(&after_backlog(&agreement, 2 * HOUR, &[meter]));
+    assert!((due..=due + held).contains(&(500 + 500 + 200 + 300)) && held <= 100, "{due} and {held}");
 }
 
 #[test]
