@@ -2,9 +2,6 @@
 use crate::json::integer;
 use serde::{Deserialize, Serialize};
 
-/// The most periods whose limits one silence keeps apart. Beyond that, the oldest ones share the sum of their limits.
-pub const DEFERRED_PERIODS_MAX: usize = 32;
-
 /// A period with a minimum or a cap whose time is not all billed. Amounts are in the smallest unit of the currency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeferredPeriod {
@@ -44,17 +41,6 @@ impl DeferredPeriod {
     pub(crate) fn excess(&self, further: i128) -> i128 {
         let beyond = |cost: i128| cost.saturating_sub(self.highest).max(0);
         beyond(self.cost.saturating_add(further)).saturating_sub(beyond(self.cost))
-    }
-
-    /// Returns one period that stands for this one and the next.
-    pub(crate) fn joined(self, next: Self) -> Self {
-        let has_minimum = self.lowest != i128::MIN && next.lowest != i128::MIN;
-        Self {
-            end: next.end,
-            cost: self.cost.saturating_add(next.cost),
-            lowest: if has_minimum { self.lowest.saturating_add(next.lowest) } else { self.lowest.max(next.lowest) },
-            highest: self.highest.saturating_add(next.highest),
-        }
     }
 
     /// Returns the numbers of some periods for a hash.

@@ -3,7 +3,7 @@
 //! A period pays its minimum, which is a positive `lowest`, at once. Its *surplus* is what its billed time has cost beyond
 //! that minimum, and is negative if that time has cost less. A later bill divides its total among the periods that it
 //! covers, so that each of them costs its own consumption within its own limits.
-use crate::{Bill, DEFERRED_PERIODS_MAX, DeferredPeriod, Input, Limits, Line, Range, Terms};
+use crate::{Bill, DeferredPeriod, Input, Limits, Line, Range, Terms};
 
 /// The surplus of a period without a minimum.
 const UNBOUNDED: Range = exactly(i128::MAX);
@@ -110,11 +110,7 @@ impl EarlierTime {
         let billed_until = self.end.saturating_sub(deferred_seconds);
         let open = self.shares().filter(|(period, _)| period.end > billed_until);
         let updated = open.map(|(it, share)| DeferredPeriod { cost: it.cost.saturating_add(share.estimate), ..it });
-        let mut periods = Vec::from_iter(updated.chain((deferred_seconds > 0).then_some(own)));
-        if periods.len() > DEFERRED_PERIODS_MAX {
-            let oldest = periods.remove(0);
-            periods[0] = oldest.joined(periods[0]);
-        }
+        let periods = Vec::from_iter(updated.chain((deferred_seconds > 0).then_some(own)));
         if periods.iter().any(DeferredPeriod::is_limited) { periods } else { Vec::new() }
     }
 

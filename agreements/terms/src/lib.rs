@@ -41,7 +41,7 @@ pub mod view;
 
 pub use bill::{Bill, Carry, Line};
 pub use call::{Input, LINES_MAX, PARTS_MAX, TEXT_BYTES_MAX};
-pub use deferred_period::{DEFERRED_PERIODS_MAX, DeferredPeriod};
+pub use deferred_period::DeferredPeriod;
 pub use delivery::Delivery;
 pub use evidence::{Evidence, EvidenceError, ItemBill};
 pub use limits::Limits;

@@ -2,6 +2,7 @@
 use crate::{Bill, Input, PARTS_MAX, call::abi};
 use alloy_primitives::{B256, Bytes, hex, keccak256};
 use alloy_sol_types::{Panic, Revert, SolCall, SolError};
+use pervade_contracts::agreements::PERIODS_MAX;
 use pervade_rules::TermsLimits;
 use revm::{
     bytecode::{Bytecode, OpCode, opcode as op},
@@ -151,6 +152,8 @@ impl Terms {
     /// # Errors
     /// Returns the reason why there is no consistent bill.
     pub fn evaluate(&self, input: &Input) -> Result<Bill, Failure> {
+        // The limits run the terms again for each of these, and evidence can come from anyone.
+        within("deferred periods", input.carry.periods.len(), PERIODS_MAX)?;
         if input.changes.is_empty() {
             return self.evaluate_part(input);
         }

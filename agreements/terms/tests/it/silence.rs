@@ -1,6 +1,7 @@
 //! Meters that fall silent. The household draws 0.4 kW, so 30 days at 0.30 per kWh cost 86.40. Amounts are in cents.
 use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, regular, total};
-use pervade_terms::{Carry, DEFERRED_PERIODS_MAX, Evidence, Input, Limits, Period, series::Message};
+use pervade_contracts::agreements::PERIODS_MAX;
+use pervade_terms::{Carry, DeferredPeriod, Evidence, Input, Limits, Period, series::Message};
 use serde_json::{Value, json};
 
 const MONTH: u64 = 30 * DAY;
@@ -289,13 +290,22 @@ fn a_small_gap_in_a_backlog_holds_little() {
 }
 
 #[test]
-fn the_oldest_periods_of_a_very_long_silence_share_their_limits() {
-    for (silent, owed) in [(DEFERRED_PERIODS_MAX, 500), (DEFERRED_PERIODS_MAX + 1, 1_000)] {
-        let mut watts = vec![0; silent + 1];
-        watts[0] = 2_000;
-        let mut agreement = daily_supply(watts.len(), |_| ());
-        agreement.limits.highest = 500;
-        assert_eq!(total(&after_backlog(&agreement, 2 * HOUR, &[daily(&watts)])), (owed, 0));
+fn long_each_period_keeps_its_limits_in_a_silence_through_the_longest_agreement() {
+    let mut watts = vec![0; PERIODS_MAX];
+    watts[0] = 2_000;
+    let mut agreement = daily_supply(PERIODS_MAX, |_| ());
+    agreement.limits.highest = 500;
+    assert_eq!(total(&after_backlog(&agreement, 2 * HOUR, &[daily(&watts)])), (500, 0));
+}
+
+#[test]
+fn evidence_cannot_list_more_deferred_periods_than_an_agreement_has() {
+    let agreement = daily_supply(2, |_| ());
+    let mut input = agreement.bill(0, &Carry::default(), &[device(daily(&[1_000]))]).input;
+    let period = DeferredPeriod { end: START, cost: 0, lowest: 0, highest: 500 };
+    for (count, is_valid) in [(PERIODS_MAX, true), (PERIODS_MAX + 1, false)] {
+        input.carry.periods = vec![period; count];
+        assert_eq!(agreement.terms.evaluate(&input).is_ok(), is_valid);
     }
 }
 
