@@ -120,6 +120,18 @@ impl Input {
         Self { period, changes: Vec::new(), ..self.clone() }.part(0, Carry { deferred_seconds, ..self.carry.clone() })
     }
 
+    /// Returns the input of the same time as a last period that has no carry and no readings.
+    pub(crate) fn without_readings(&self) -> Self {
+        Self {
+            parameters: self.parameters.clone(),
+            changes: self.changes.clone(),
+            utc_offsets: self.utc_offsets.clone(),
+            period: Period { is_last: true, ..self.period },
+            carry: Carry::default(),
+            series: vec![Vec::new(); self.series.len()],
+        }
+    }
+
     /// Returns the input for the time after `index` changes, with the readings of its own window and their neighbors.
     pub(crate) fn part(&self, index: usize, carry: Carry) -> Self {
         let change = index.checked_sub(1).and_then(|previous| self.changes.get(previous));

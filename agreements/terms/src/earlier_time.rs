@@ -17,6 +17,8 @@ pub(crate) struct EarlierTime {
     deferred: Range,
     /// The end of the bill's own time, in Unix seconds.
     end: u64,
+    /// What the bill's own time would cost without any readings, if a limit depends on that.
+    silent: Option<Range>,
 }
 
 impl EarlierTime {
@@ -39,6 +41,14 @@ impl EarlierTime {
             earlier.deferred = part.as_ref().map(|it| it.deferred_amount).unwrap_or_default();
             earlier.periods.push((period, part.map_or(unknown, |it| it.amount)));
         }
+
+        // Most bills stay far from their limits, and so need no further call.
+        let own = earlier.own_reach(reach, earlier.cost());
+        let is_divided = bill.deferred_seconds > 0 || !earlier.periods.is_empty();
+        if is_divided && (own.least < limits.lowest || own.most > limits.highest) {
+            let unbounded = Range { least: i128::MIN, estimate: 0, most: i128::MAX };
+            earlier.silent = Some(terms.evaluate(&input.without_readings()).map_or(unbounded, |it| it.amount));
+        }
         earlier
     }
 
@@ -52,24 +62,38 @@ impl EarlierTime {
         let floor = if own.lowest > 0 || !self.periods.is_empty() { own.lowest } else { i128::MIN };
         let stated = self.charge_minimum(bill, floor);
         if !self.periods.is_empty() {
-            self.remove_excess(&mut bill.amount, total, limits);
+            self.remove_excess(&mut bill.amount, total, own, limits);
             self.narrow(&mut bill.amount, total);
         }
         stated
     }
 
+    /// Returns what remains of a bill's reach without the earlier periods, if those have a cost within `cost`.
+    fn own_reach(&self, reach: Range, cost: Range) -> Range {
+        let earlier = reach_of(Range { least: cost.most, most: cost.least, ..cost }, self.deferred);
+        Range {
+            least: reach.least.saturating_sub(earlier.least),
+            estimate: reach.estimate.saturating_sub(earlier.estimate),
+            most: reach.most.saturating_sub(earlier.most),
+        }
+    }
+
     /// Returns the bill's own period, with those limits that the terms can pass in it.
+    ///
+    /// The default limits are the range of a period without readings. Treating them as real ones would hold money in
+    /// a long gap, because the ranges of its periods overlap.
     fn own_period(&self, bill: &Bill, limits: Limits) -> DeferredPeriod {
-        let cost = self.cost();
-        let all = reach_of(bill.amount, bill.deferred_amount);
-        let earlier = reach_of(exactly(cost.least), self.deferred);
-        // The default limits are what the terms can bill, which differs a little from one call to the next.
+        let reach = reach_of(exactly(bill.amount.estimate), bill.deferred_amount);
+        let own = self.own_reach(reach, exactly(self.cost().estimate));
+        // Terms that count events can bill more than silence shows. The slack covers the rounding of several calls.
         let slack = |limit: i128| (limit.saturating_abs() / 100).saturating_add(2);
-        let has_floor = all.least.saturating_sub(earlier.least) < limits.lowest.saturating_sub(slack(limits.lowest));
-        let has_cap = all.most.saturating_sub(earlier.most) > limits.highest.saturating_add(slack(limits.highest));
+        let has_floor = self.silent.is_some_and(|it| it.least < limits.lowest)
+            || own.least < limits.lowest.saturating_sub(slack(limits.lowest));
+        let has_cap = self.silent.is_some_and(|it| it.most > limits.highest)
+            || own.most > limits.highest.saturating_add(slack(limits.highest));
         DeferredPeriod {
             end: self.end,
-            cost: bill.amount.estimate.saturating_sub(cost.estimate),
+            cost: own.estimate,
             lowest: if limits.lowest > 0 || has_floor { limits.lowest } else { i128::MIN },
             highest: if has_cap { limits.highest } else { i128::MAX },
         }
@@ -167,10 +191,10 @@ impl EarlierTime {
     }
 
     /// Takes off an amount what each period has cost beyond its highest amount. `total` is what the terms have billed.
-    fn remove_excess(&self, amount: &mut Range, total: Range, limits: Limits) {
+    fn remove_excess(&self, amount: &mut Range, total: Range, own: DeferredPeriod, limits: Limits) {
         let highest = limits.highest;
         let cost = self.cost();
-        let excess = |total: i128, earlier: i128, share_of: fn(Range) -> i128| {
+        let excess = |total: i128, earlier: i128, highest: i128, share_of: fn(Range) -> i128| {
             let own = total.saturating_sub(earlier).saturating_sub(highest).max(0);
             self.shares().map(|(period, share)| period.excess(share_of(share))).fold(own, i128::saturating_add)
         };
@@ -178,9 +202,9 @@ impl EarlierTime {
         let room = self.periods.iter().map(|(period, _)| period.room()).fold(highest, i128::min);
         let room = self.periods.iter().fold(room, |room, _| room.saturating_add(limits.lowest.min(0)));
 
-        let estimate = amount.estimate.saturating_sub(excess(total.estimate, cost.estimate, |it| it.estimate));
-        let least = amount.least.saturating_sub(excess(total.least, cost.least, |it| it.most));
-        let most = amount.most.saturating_sub(excess(total.most, cost.most, |it| it.least));
+        let estimate = amount.estimate.saturating_sub(excess(total.estimate, cost.estimate, highest, |it| it.estimate));
+        let least = amount.least.saturating_sub(excess(total.least, cost.least, own.highest, |it| it.most));
+        let most = amount.most.saturating_sub(excess(total.most, cost.most, highest, |it| it.least));
         *amount = Range { least: least.max(amount.least.min(room)).min(estimate), estimate, most: most.max(estimate) };
     }
 }

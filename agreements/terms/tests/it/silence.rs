@@ -2,6 +2,7 @@
 use crate::support::{Agreement, DAY, HOUR, START, device, message, paid_by_default, regular, total};
 use pervade_contracts::agreements::PERIODS_MAX;
 use pervade_terms::{Carry, DeferredPeriod, Evidence, Input, Limits, Period, series::Message};
+use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use serde_json::{Value, json};
 
 const MONTH: u64 = 30 * DAY;
@@ -267,6 +268,56 @@ fn the_default_limits_hold_nothing_of_a_long_gap() {
     for days in [3, 4, 5] {
         let meter = with_gap(daily(&vec![30_000; days]), 12, 24 * days - 21);
         assert_eq!(total(&daily_supply(days, |_| ()).bills(&[meter])), (18_000 * days as i128, 0), "{days} days");
+    }
+}
+
+#[test]
+fn the_default_limits_hold_nothing_more_of_a_long_gap_at_varying_prices() {
+    for watts in [30_000, 40_000, 43_000] {
+        let mut agreement = daily_supply(3, |file| {
+            let prices = json!([{"from": "06:00", "value": "0.34"}, {"from": "22:00", "value": "0.21"}]);
+            file["parameters"]["registers"][0]["prices"] = prices;
+        });
+        let meter = [with_gap(daily(&[watts; 3]), 12, 51)];
+        let by_default = total(&agreement.bills(&meter));
+        agreement.limits.highest = i128::from(u64::MAX);
+        assert_eq!(by_default, total(&agreement.bills(&meter)), "{watts} W");
+    }
+}
+
+#[test]
+fn a_cap_just_below_the_rating_applies_to_a_late_period() {
+    // A day at the rating of 43 kW costs 258.00.
+    let mut agreement = daily_supply(2, |_| ());
+    agreement.limits.highest = 25_700;
+    assert_eq!(total(&after_backlog(&agreement, 2 * HOUR, &[daily(&[43_000, 0])])), (25_700, 0));
+}
+
+#[test]
+fn long_what_each_period_has_cost_within_its_limits_is_always_due_or_held() {
+    for seed in 0..400 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let days = random.random_range(2..=5);
+        let mut agreement = with_export(days);
+        let lowest = *[agreement.limits.lowest, -300, 0, 200].choose(&mut random).unwrap();
+        let highest = *[agreement.limits.highest, 500, 1_500].choose(&mut random).unwrap();
+        agreement.limits = Limits { lowest, highest, tolerance: 0, is_on_account: random.random(), ..agreement.limits };
+        let mut watts = |levels: &[u64]| Vec::from_iter((0..days).map(|_| *levels.choose(&mut random).unwrap()));
+        let import = watts(&[0, 500, 2_000, 4_000]);
+        let export = watts(&[0, 0, 0, 1_000, 3_000]);
+        let cost = |day: usize| (i128::from(import[day]) - i128::from(export[day])) * 6 / 10;
+        let owed = (0..days).map(|day| cost(day).clamp(lowest, highest)).sum::<i128>();
+
+        let from = random.random_range(1..24 * days - 1);
+        let to = if random.random() { from + 1 } else { random.random_range(from + 1..24 * days) };
+        let sources = [&import, &export].map(|it| with_gap(daily(it), from, to));
+        let last = random.random_range(1..=days as u64 * 24) * HOUR;
+        let (due, held) = total(&after_backlog(&agreement, last, &sources));
+        let case = format!("{import:?} less {export:?} within {lowest} to {highest}, gap {from} to {to}, late {last}");
+        // Each bill rounds.
+        let rounding = days as i128;
+        assert!((due - rounding..=due + held + rounding).contains(&owed), "{due} and {held} for {owed}: {case}");
+        assert!(to > from + 1 || held == 0, "{held} is held without a gap: {case}");
     }
 }
 
