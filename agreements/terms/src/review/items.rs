@@ -8,7 +8,7 @@ use super::{
     schedule::{READINGS_MAX, READINGS_PER_SECOND, Schedule},
     sources,
     summary::Figures,
-    timeline::{all_sources, latest_sources, parameters_from},
+    timeline::{all_sources, latest_sources, parameters_after, parameters_from},
     trips,
 };
 use crate::{
@@ -193,6 +193,9 @@ pub(super) fn check(review: &mut Review<'_>, schema: &Schema, scope: &[usize]) -
         check_cases(review, variant, &cases, &invented, price)?;
         check_silence(review, variant, &cases, &recent, price, &silent);
         check_cuts(review, variant, &cases, &invented)?;
+        if schema.kind == Some(TemplateKind::Metered) {
+            check_registers(review, variant, schema);
+        }
         assumptions::check(review, &cases, &sources, &recent, &variant.prefix)?;
         if schema.kind == Some(TemplateKind::ColdChain) {
             trips::check(review, &cases, &sources, &recent, &variant.prefix)?;
@@ -472,6 +475,24 @@ fn check_silence(
                 &message,
             );
         }
+    }
+}
+
+/// Checks that a meter keeps its unit and the direction of each register, by which its deferred time is priced.
+fn check_registers(review: &mut Review<'_>, variant: &Variant<'_>, schema: &Schema) {
+    let start = review.undecided_start;
+    let first = variant.item.from.max(review.proposal.offer.boundary(0));
+    let billed = variant.replaced.filter(|_| start > first).map(|old| parameters_after(old, start - 1));
+    let fixed = |parameters: &Bytes| {
+        let raw = schema.decode(parameters).unwrap_or_default();
+        let registers = raw["registers"].as_array().into_iter().flatten();
+        (raw["countsPerUnit"].clone(), Vec::from_iter(registers.map(|it| it["isCredit"].clone())))
+    };
+    let all = Vec::from_iter(billed.into_iter().chain(parameters_from(variant.item, start.max(first))).map(fixed));
+    if all.windows(2).any(|pair| pair[0] != pair[1]) {
+        let message = "The unit or the direction of a register changes, on which the terms fail. End the agreement, \
+                       and make a new offer from that time.";
+        variant.add(review, "failing-terms", Risk::Parties, message);
     }
 }
 

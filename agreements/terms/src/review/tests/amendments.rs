@@ -299,6 +299,21 @@ fn a_cut_must_not_double_a_fixed_charge() {
 }
 
 #[test]
+fn a_change_of_a_meters_unit_or_direction_makes_the_terms_fail() {
+    let mut deal = Deal::new(household().with(json!({"start": "-36h"})));
+    deal.decided = 1;
+    for change in [json!({"parameters.unit": "MWh"}), json!({"parameters.registers.0.isCredit": true})] {
+        let other = household().with(json!({"parameters.registers.0.counter.maxPerHour": "43"})).with(change);
+        let parameters = Deal::new(other).current.annex.items[0].parameters.clone();
+        for time in [deal.current.offer.boundary(1), deal.current.offer.boundary(2)] {
+            let mut draft = deal.copy();
+            draft.annex.items[0].parameterChanges.push(ParameterChange { time, parameters: parameters.clone() });
+            assert!(messages(&deal.review(&draft), "failing-terms").contains("unit or the direction"));
+        }
+    }
+}
+
+#[test]
 fn an_agreed_future_change_is_not_undone_unawares() {
     let mut deal = Deal::new(household());
     deal.current = deal.amend(json!({"parameters": price("0.25"), "from": "+48h"}));
