@@ -323,6 +323,23 @@ impl Journal {
         }
     }
 
+    /// Waits until the messages that a private stream has now have left the journal.
+    ///
+    /// # Errors
+    /// Returns an error if the journal cannot be read.
+    pub async fn wait_for_private_removal(&self, stream: B256) -> Result<(), JournalError> {
+        let numbers = || self.transact(move |transaction| transaction.private_numbers(stream));
+        let end = numbers().await?.end;
+        loop {
+            let committed = self.shared.committed.notified();
+            let left = numbers().await?;
+            if left.is_empty() || left.start >= end {
+                return Ok(());
+            }
+            committed.await;
+        }
+    }
+
     /// Waits until no public entry of a source up to `number` is left. Returns the number up to which that holds.
     ///
     /// This method is cancel safe.

@@ -122,7 +122,7 @@ async fn report(account: &Account, thing: &RegisteredThing, until_ms: u64) -> Re
                 }
                 _ if contact.is_some() && started.elapsed() < REPORT_TIME_MAX => tokio::time::sleep(POLL).await,
                 _ => {
-                    break "has not reported yet; the order stays in force, and `pervade explain` shows the result"
+                    break "has not finished yet; the order stays in force, and `pervade explain` shows the result"
                         .into();
                 }
             }

@@ -62,7 +62,8 @@ impl ReplayOrder {
         })
     }
 
-    /// Carries out the order for a subscription of the gateway `own`.
+    /// Carries out the order for a subscription of the gateway `own`, and waits until its messages are published or
+    /// rejected.
     ///
     /// # Errors
     /// Returns an error if the node or the disk fails. Another call continues the replay.
@@ -86,8 +87,14 @@ impl ReplayOrder {
                 return Ok(());
             }
             self.publish(feed, to, copy, own).await?;
+
+            // A message that is rejected again becomes a dead letter before it leaves the journal.
+            if feed.private.is_some() {
+                to.journal.wait_for_private_removal(feed.source).await.map_err(io::Error::other)?;
+            } else {
+                to.journal.wait_for_removal(feed.source, to.journal.last_number()).await;
+            }
         }
-        to.status.count(feed.source, |counts| counts.replayed_until_ms = self.until_ms);
         Ok(())
     }
 

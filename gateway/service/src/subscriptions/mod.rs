@@ -360,9 +360,10 @@ impl SubscriptionManager {
         let free = self.free_subscriptions(tenant);
         let private = subscribed.private.as_ref();
 
-        for (index, (operation, affordance)) in
-            thing.subscribable().into_iter().enumerate().skip(subscribed.tasks.len())
-        {
+        let subscribable = thing.subscribable();
+        let orders = std::iter::repeat_n(ReplayOrder::of(&thing).map(Arc::new), subscribable.len());
+        let missing = subscribable.into_iter().zip(orders).enumerate().skip(subscribed.tasks.len());
+        for (index, ((operation, affordance), order)) in missing {
             let label = if private.is_some() { format!("#{}", index + 1) } else { affordance.clone() };
             if tasks.len() >= free {
                 self.postpone(id, label, tenant);
@@ -391,7 +392,7 @@ impl SubscriptionManager {
                 owner: subscribed.principal.owner,
                 affordance: affordance.as_str().into(),
                 mapping,
-                replay_mapping: ReplayOrder::of(&thing).and_then(|order| order.mappings.get(&mapping).copied()),
+                replay_mapping: order.as_ref().and_then(|order| order.mappings.get(&mapping).copied()),
                 decoder: FeedMapping::default(),
                 drops_repeats: thing
                     .member(operation.affordances())
@@ -425,10 +426,8 @@ impl SubscriptionManager {
                 to: self.destinations.clone(),
                 delay: RESUBSCRIBE_DELAY,
             };
-            tasks.push(RunningFeed {
-                feed,
-                task: tokio::spawn(subscription_task.run_with_mapping(self.chain.subscribe(), self.own)).abort_handle(),
-            });
+            let task = tokio::spawn(subscription_task.run_with_mapping(order, self.chain.subscribe(), self.own));
+            tasks.push(RunningFeed { feed, task: task.abort_handle() });
         }
         (tasks, true)
     }

@@ -46,8 +46,12 @@ pub(super) struct SubscriptionTask {
 impl SubscriptionTask {
     /// Reads the mapping, and then calls [`Self::run`]. Receiving must not depend on the node, so further attempts
     /// and a replay of dead letters are made while the subscription runs.
-    pub(super) async fn run_with_mapping(self, chain: watch::Receiver<Option<Chain>>, own: Address) {
-        let order = ReplayOrder::of(&self.thing);
+    pub(super) async fn run_with_mapping(
+        self,
+        order: Option<Arc<ReplayOrder>>,
+        chain: watch::Receiver<Option<Chain>>,
+        own: Address,
+    ) {
         let to = self.to.clone();
         // The last problem was that of another description.
         to.status.count(self.feed.source, |counts| counts.problem.clear());
@@ -70,6 +74,10 @@ impl SubscriptionTask {
                 }
                 tokio::time::sleep(delay).await;
                 delay = (delay * 2).min(RECONNECT_DELAY_MAX);
+            }
+            // The subscriptions of a thing share the order, and the last one to finish reports it.
+            if let Some(order) = order.and_then(Arc::into_inner) {
+                to.status.count(feed.source, |counts| counts.replayed_until_ms = order.until_ms);
             }
             std::future::pending().await
         };

@@ -45,7 +45,8 @@ async fn long_a_replay_by_a_quorum_survives_a_kill_and_is_marked() -> eyre::Resu
 
     // The order takes effect once the quorum is back.
     let added = add("v")?;
-    assert!(testbed.run("thing replay urn:x:a")?.contains("2 replayed since its start, 1 still kept"));
+    assert_eq!(testbed.run("thing replay urn:x:a")?.matches("has not finished yet").count(), 2);
+    explained(testbed, "urn:x:a", |output| output.contains("1 kept, 2 replayed")).await?;
     let thing = printed_id(&added, "thing")?;
     remote.restart().await?;
     readings(testbed, "source", thing, 2, 0).await?;
@@ -130,12 +131,8 @@ async fn replays_after_an_enrollment(flags: &str) -> eyre::Result<()> {
     explained(testbed, id, |output| output.contains("2 kept")).await?;
     fails(testbed, id, "committed", "not enrolled").await?;
     let received_ms = now_ms();
-    testbed.run("thing replay urn:x:{{N}}")?;
-    wait_until("an empty journal", async || {
-        Ok(testbed.node.rpc.call("pervade_gatewayStatus", json!([])).await?["messages"] == 0)
-    })
-    .await?;
-    explained(testbed, id, |output| output.contains("2 kept, 1 replayed")).await?;
+    let replayed = testbed.run("thing replay urn:x:{{N}}")?;
+    assert!(replayed.contains("1 replayed since its start, 2 still kept"), "{replayed}");
     add("w")?;
     testbed.run("fleet enroll urn:x:{{N}} N=new")?;
     testbed.run("thing replay urn:x:{{N}}")?;
