@@ -262,12 +262,11 @@ impl Import<'_> {
         let mut instances = Vec::new();
         let mut rotations = Vec::new();
         let things = Vec::from_iter(group.iter().map(|device| fleet::instance_name(self.fleet.thing, &device.id)));
-        // The node also knows the IDs of retired things.
-        let ids: Vec<Option<String>> = self.account.node.call("pervade_getThingIds", json!([things])).await?;
         let enrolled = self.account.view(THINGS_ADDRESS, &IThings::instancesOfCall { things: things.clone() }).await?;
-        for ((device, thing), (id, instance)) in group.iter().zip(things).zip(ids.into_iter().zip(enrolled)) {
+        for ((device, thing), instance) in group.iter().zip(things).zip(enrolled) {
             let known = names::get(&self.account.node, thing).await?;
-            if known.is_none() && id.is_some() {
+            // The state keeps the fleet of a retired device, so this works on a pruned node too.
+            if known.is_none() && !instance.fleet.is_zero() {
                 let advice = "to undo that, run `pervade thing remove` and delete the row";
                 self.warn(device.line, &format!("{} was retired, and is enrolled again; {advice}", device.id));
             }
