@@ -191,12 +191,21 @@ fn read_error(error: SinkError) -> CliError {
     }
 }
 
+/// Resolves the names of a filter, and warns of the readings that a reused ID leaves out.
+async fn resolve(node: &dyn NodeClient, names: &ReadingFilter) -> Result<EventFilter, CliError> {
+    let resolved = names.resolve(node).await.map_err(sink_error)?;
+    for warning in names.retired_thing_warnings(node, &resolved).await {
+        eprintln!("warning: {warning}");
+    }
+    Ok(resolved)
+}
+
 async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, CliError> {
     check_range(args.period.from, args.period.to)?;
     args.filter.check_owner().map_err(sink_error)?;
     let node: Arc<dyn NodeClient> = Arc::new(Remote::new(&args.period.remote.rpc).client(PAGE_TIMEOUT)?);
     let extent = Feed::current_extent(&*node).await.map_err(sink_error)?;
-    let named = args.filter.resolve(&*node).await.map_err(sink_error)?;
+    let named = resolve(&*node, &args.filter).await?;
     let filter = EventFilter {
         private: args.private || named.private,
         to_block: Some(extent.head),
@@ -424,7 +433,7 @@ async fn prove(args: &ProveArgs, file: &File) -> Result<String, CliError> {
     let thing = args.thing.iter().cloned().collect();
     let subject = args.subject.iter().cloned().collect();
     let filter = ReadingFilter { thing, subject, owner: args.owner, property: Vec::new() };
-    let filter = filter.resolve(&client).await.map_err(sink_error)?;
+    let filter = resolve(&client, &filter).await?;
     if !filter.fleet.is_empty() {
         return Err(CliError::Setting { setting: "thing", reason: "is a fleet; name one of its devices".into() });
     }

@@ -5,8 +5,8 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, keccak256};
 use clap::Args;
-use pervade_contracts::fleet::split_placeholder;
-use pervade_rpc_types::{EventFilter, EventKind, RegisteredThing};
+use pervade_contracts::{fleet::split_placeholder, thing_name};
+use pervade_rpc_types::{EventFilter, EventKind, ObservationPage, RegisteredThing};
 use serde::Deserialize;
 use serde_json::json;
 use std::{
@@ -198,6 +198,17 @@ impl ReadingFilter {
         unknown
     }
 
+    /// Returns the [`retired_thing_warning`] of each thing. `resolved` is the result of [`Self::resolve`].
+    pub async fn retired_thing_warnings(&self, node: &dyn NodeClient, resolved: &EventFilter) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for (name, thing) in self.thing.iter().zip(resolved.source.iter().chain(&resolved.fleet)) {
+            let record: Option<RegisteredThing> = call(node, "pervade_getThing", json!([thing])).await.ok().flatten();
+            let Some(record) = record else { continue };
+            warnings.extend(retired_thing_warning(node, name, &record).await);
+        }
+        warnings
+    }
+
     /// Returns the filter for the assets and properties, whose names resolve without a node.
     pub fn without_things(&self) -> EventFilter {
         let subject = |name: &String| parse_hash(name).unwrap_or_else(|| pervade_semantics::subject(name));
@@ -236,6 +247,24 @@ impl ReadingFilter {
         }
         Ok(filter)
     }
+}
+
+/// Returns a warning if a retired public thing of the same owner had the ID `name`. The ID now selects `thing`, and so
+/// leaves out the other's readings.
+pub async fn retired_thing_warning(node: &dyn NodeClient, name: &str, thing: &RegisteredThing) -> Option<String> {
+    let earlier = thing_name(thing.owner, name);
+    if earlier == thing.thing || parse_hash(name).is_some() {
+        return None;
+    }
+    let ids: Vec<Option<String>> = call(node, "pervade_getThingIds", json!([[earlier]])).await.unwrap_or_default();
+    if ids.iter().all(Option::is_none) {
+        // A node prunes a thing's registration before its readings.
+        let member = if split_placeholder(name).is_some() { "fleet" } else { "source" };
+        let query = json!([{member: earlier, "fromBlock": "earliest", "limit": "0x1"}]);
+        let page: ObservationPage = call(node, "pervade_getObservations", query).await.ok()?;
+        page.observations.first()?;
+    }
+    Some(format!("a retired public thing also had the ID {name}; for its readings, name {earlier} instead"))
 }
 
 fn parse_hash(name: &str) -> Option<B256> {

@@ -29,7 +29,7 @@ mod export;
 mod feed;
 mod sink;
 
-pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file};
+pub use config::{ReadingFilter, SinkConfig, StartBlock, read_sinks_file, retired_thing_warning};
 pub use cursor::{Backlog, Cursor};
 pub use destination::read_cursor;
 pub use error::{SinkError, with_causes};

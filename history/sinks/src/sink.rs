@@ -160,7 +160,13 @@ impl Sink {
         }
         let filter = match self.filter.clone() {
             Some(filter) => filter,
-            None => self.filter.insert(self.config.filter.resolve(&**node).await?).clone(),
+            None => {
+                let resolved = self.config.filter.resolve(&**node).await?;
+                for warning in self.config.filter.retired_thing_warnings(&**node, &resolved).await {
+                    tracing::warn!(sink = self.name, "{warning}");
+                }
+                self.filter.insert(resolved).clone()
+            }
         };
         let private = self.config.private;
         if filter.private && !private && self.kinds.contains(&EventKind::Reading) {

@@ -13,6 +13,7 @@ use pervade_client::{
 };
 use pervade_rpc_types::{Aggregate, HistoryFilter, HistoryStart, ObservationPage};
 use pervade_semantics::write_rfc3339;
+use pervade_sinks::retired_thing_warning;
 use serde_json::json;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -166,11 +167,10 @@ pub(super) async fn resolve(node: &Remote, name: &NameArgs) -> Result<(B256, boo
         None => node.call("pervade_resolveThing", json!([name.thing, name.owner, true])).await?,
     };
     let registered = names::get(node, thing).await?;
-    if let Some(registered) = registered.as_ref().filter(|_| names::parse_identifier(&name.thing).is_none()) {
-        let earlier = pervade_contracts::thing_name(registered.owner, &name.thing);
-        if earlier != thing && names::id_of(node, earlier).await?.is_some() {
-            eprintln!("warning: a retired public thing had the same ID; for its readings, name {earlier} instead");
-        }
+    if let Some(registered) = &registered
+        && let Some(warning) = retired_thing_warning(&node.client(PAGE_TIMEOUT)?, &name.thing, registered).await
+    {
+        eprintln!("warning: {warning}");
     }
     let is_fleet = names::is_fleet(&name.thing) || registered.is_some_and(|it| names::has_devices(&it));
     Ok((thing, is_fleet))

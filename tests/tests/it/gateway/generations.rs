@@ -36,6 +36,8 @@ async fn long_a_thing_that_returns_publishes_nothing_of_its_private_time() -> ey
         Ok(warns && String::from_utf8(output.stdout)?.contains("77"))
     };
     wait_until("a private reading, and the warning of the public ones", history).await?;
+    let exported = testbed.command("readings export - --thing urn:a")?.output()?;
+    assert!(String::from_utf8(exported.stderr)?.contains(&format!("name {thing} instead")));
     testbed.run("thing remove urn:a")?;
 
     testbed.run(&add)?;
