@@ -82,5 +82,13 @@ async fn long_an_alarm_stays_open_after_an_enrollment_and_after_pruning() -> eyr
     assert!(testbed.run("thing show urn:f:1")?.contains("grants from before block"));
     wait_for_open_alarms(&testbed, 1).await?;
     testbed.publish("f/1", payload(4)).await?;
-    wait_for_open_alarms(&testbed, 0).await
+    wait_for_open_alarms(&testbed, 0).await?;
+
+    // The node no longer has the device's registration.
+    testbed.run("thing remove urn:f:1")?;
+    let file = dir.path().join("devices.csv");
+    std::fs::write(&file, "N\n1\n")?;
+    let enrolled = testbed.run(&format!("fleet enroll urn:f:{{{{N}}}} --csv {}", file.display()))?;
+    assert!(enrolled.contains("urn:f:1 was retired"), "{enrolled}");
+    Ok(())
 }
