@@ -120,14 +120,14 @@ impl Input {
         Self { period, changes: Vec::new(), ..self.clone() }.part(0, Carry { deferred_seconds, ..self.carry.clone() })
     }
 
-    /// Returns the input of the same time as a last period that has no carry and no readings.
-    pub(crate) fn without_readings(&self) -> Self {
+    /// Returns the input of the same time as a last period that has no readings.
+    pub(crate) fn without_readings(&self, carry: Carry) -> Self {
         Self {
             parameters: self.parameters.clone(),
             changes: self.changes.clone(),
             utc_offsets: self.utc_offsets.clone(),
             period: Period { is_last: true, ..self.period },
-            carry: Carry::default(),
+            carry,
             series: vec![Vec::new(); self.series.len()],
         }
     }

@@ -10,6 +10,9 @@ pub struct DeferredPeriod {
     /// What it has cost so far by the terms' estimates, before any limit.
     #[serde(with = "integer")]
     pub cost: i128,
+    /// The most by which missing readings can make that cost wrong.
+    #[serde(with = "integer")]
+    pub doubt: i128,
     /// Its lowest amount, or `i128::MIN` if that is no minimum and its deferred time cannot reach it.
     #[serde(with = "integer")]
     pub lowest: i128,
@@ -20,7 +23,7 @@ pub struct DeferredPeriod {
 
 impl DeferredPeriod {
     pub(crate) const fn unlimited(end: u64) -> Self {
-        Self { end, cost: 0, lowest: i128::MIN, highest: i128::MAX }
+        Self { end, cost: 0, doubt: 0, lowest: i128::MIN, highest: i128::MAX }
     }
 
     pub(crate) const fn is_limited(&self) -> bool {
@@ -32,19 +35,13 @@ impl DeferredPeriod {
         if self.lowest == i128::MIN { i128::MAX } else { self.cost.saturating_sub(self.lowest) }
     }
 
-    /// Returns what it can still cost before it reaches its highest amount.
-    pub(crate) fn room(&self) -> i128 {
-        self.highest.saturating_sub(self.cost).max(0)
-    }
-
-    /// Returns the part of a further cost that lies beyond its highest amount.
-    pub(crate) fn excess(&self, further: i128) -> i128 {
-        let beyond = |cost: i128| cost.saturating_sub(self.highest).max(0);
-        beyond(self.cost.saturating_add(further)).saturating_sub(beyond(self.cost))
+    /// Returns what it pays for a cost.
+    pub(crate) fn limit(&self, cost: i128) -> i128 {
+        cost.max(self.lowest).min(self.highest)
     }
 
     /// Returns the numbers of some periods for a hash.
     pub(crate) fn numbers(periods: &[Self]) -> Vec<i128> {
-        periods.iter().flat_map(|it| [it.end.into(), it.cost, it.lowest, it.highest]).collect()
+        periods.iter().flat_map(|it| [it.end.into(), it.cost, it.doubt, it.lowest, it.highest]).collect()
     }
 }

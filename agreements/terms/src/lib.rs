@@ -35,6 +35,7 @@ pub mod proof;
 mod range;
 pub mod review;
 mod sandbox;
+mod share;
 mod statement;
 pub mod templates;
 pub mod view;

@@ -54,6 +54,11 @@ impl Limits {
         }
     }
 
+    /// Returns whether a range reaches beyond the lowest or the highest amount.
+    pub(crate) const fn cut_off(&self, range: Range) -> bool {
+        range.least < self.lowest || range.most > self.highest
+    }
+
     /// Limits a bill of the terms that has no time of earlier periods, and settles the running balance on account.
     pub(crate) fn apply(self, bill: Bill, carry: &Carry) -> Bill {
         self.apply_after(&EarlierTime::default(), bill, carry)

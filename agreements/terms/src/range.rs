@@ -59,6 +59,20 @@ impl Range {
         Self { least: change(self.least), estimate: change(self.estimate), most: change(self.most) }
     }
 
+    /// Exchanges the least and the most.
+    pub(crate) const fn swapped(self) -> Self {
+        Self { least: self.most, estimate: self.estimate, most: self.least }
+    }
+
+    /// Returns the range of the difference between an amount in this range and one in the other.
+    pub(crate) const fn less(self, other: Self) -> Self {
+        Self {
+            least: self.least.saturating_sub(other.most),
+            estimate: self.estimate.saturating_sub(other.estimate),
+            most: self.most.saturating_sub(other.least),
+        }
+    }
+
     pub(crate) fn checked_add(self, other: Self) -> Option<Self> {
         Some(Self {
             least: self.least.checked_add(other.least)?,

@@ -220,15 +220,17 @@ fn each_period_keeps_its_own_limits_however_late_the_readings_are() {
     }
 }
 
+fn add_export(file: &mut Value) {
+    let import = file["parameters"]["registers"][0].clone();
+    let mut export = import.clone();
+    export["isCredit"] = json!(true);
+    export["label"] = json!("Export");
+    file["parameters"]["registers"] = json!([import, export]);
+    file["sources"] = json!([{"device": "urn:import"}, {"device": "urn:export"}]);
+}
+
 fn with_export(days: usize) -> Agreement {
-    daily_supply(days, |file| {
-        let import = file["parameters"]["registers"][0].clone();
-        let mut export = import.clone();
-        export["isCredit"] = json!(true);
-        export["label"] = json!("Export");
-        file["parameters"]["registers"] = json!([import, export]);
-        file["sources"] = json!([{"device": "urn:import"}, {"device": "urn:export"}]);
-    })
+    daily_supply(days, add_export)
 }
 
 #[test]
@@ -295,29 +297,46 @@ fn a_cap_just_below_the_rating_applies_to_a_late_period() {
 
 #[test]
 fn long_what_each_period_has_cost_within_its_limits_is_always_due_or_held() {
-    for seed in 0..400 {
+    for seed in 0..std::env::var("GAMES").map_or(300, |it| it.parse().unwrap()) {
         let mut random = StdRng::seed_from_u64(seed);
         let days = random.random_range(2..=5);
-        let mut agreement = with_export(days);
-        let lowest = *[agreement.limits.lowest, -300, 0, 200].choose(&mut random).unwrap();
-        let highest = *[agreement.limits.highest, 500, 1_500].choose(&mut random).unwrap();
+        let has_export = random.random();
+        // At either tariff, a day at 1 kW costs 6.00.
+        let varying = json!([{"from": "08:00", "value": "0.35"}, {"from": "20:00", "value": "0.15"}]);
+        let prices = if random.random() { varying } else { json!([{"value": "0.25"}]) };
+        let mut agreement = daily_supply(days, |file| {
+            file["parameters"]["registers"][0]["prices"] = prices;
+            if has_export {
+                add_export(file);
+            }
+        });
+        let lowest = *[agreement.limits.lowest, -300, 0, 200, 700].choose(&mut random).unwrap();
+        let highest = *[agreement.limits.highest, 700, 1_500].choose(&mut random).unwrap();
         agreement.limits = Limits { lowest, highest, tolerance: 0, is_on_account: random.random(), ..agreement.limits };
         let mut watts = |levels: &[u64]| Vec::from_iter((0..days).map(|_| *levels.choose(&mut random).unwrap()));
         let import = watts(&[0, 500, 2_000, 4_000]);
-        let export = watts(&[0, 0, 0, 1_000, 3_000]);
+        let export = watts(if has_export { &[0, 0, 0, 1_000, 3_000] } else { &[0] });
         let cost = |day: usize| (i128::from(import[day]) - i128::from(export[day])) * 6 / 10;
         let owed = (0..days).map(|day| cost(day).clamp(lowest, highest)).sum::<i128>();
 
-        let from = random.random_range(1..24 * days - 1);
-        let to = if random.random() { from + 1 } else { random.random_range(from + 1..24 * days) };
-        let sources = [&import, &export].map(|it| with_gap(daily(it), from, to));
-        let last = random.random_range(1..=days as u64 * 24) * HOUR;
-        let (due, held) = total(&after_backlog(&agreement, last, &sources));
-        let case = format!("{import:?} less {export:?} within {lowest} to {highest}, gap {from} to {to}, late {last}");
+        // Readings of the hours between the ends of a gap are lost, and those after `last` are late.
+        let mut gaps = Vec::new();
+        for _ in 0..random.random_range(0..=2) {
+            let from = random.random_range(1..24 * days as u64 - 1);
+            gaps.push(from + 1..random.random_range(from + 1..24 * days as u64));
+        }
+        let is_kept = |it: &Message| !gaps.iter().any(|gap| gap.contains(&((it.time_ms / 1_000 - START) / HOUR)));
+        let registers = [&import, &export].into_iter().take(1 + usize::from(has_export));
+        let sources = Vec::from_iter(registers.map(|it| Vec::from_iter(daily(it).into_iter().filter(is_kept))));
+        let last = random.random_range(1..=days as u64 * 24);
+
+        let bills = after_backlog(&agreement, last * HOUR, &sources);
+        let (due, held) = total(&bills);
+        let case = format!("{import:?} less {export:?} within {lowest} to {highest}, gaps {gaps:?}, last {last}");
         // Each bill rounds.
         let rounding = days as i128;
         assert!((due - rounding..=due + held + rounding).contains(&owed), "{due} and {held} for {owed}: {case}");
-        assert!(to > from + 1 || held == 0, "{held} is held without a gap: {case}");
+        assert!(!gaps.is_empty() || held == 0, "{held} is held without a gap: {case}");
     }
 }
 
@@ -353,7 +372,7 @@ fn long_each_period_keeps_its_limits_in_a_silence_through_the_longest_agreement(
 fn evidence_cannot_list_more_deferred_periods_than_an_agreement_has() {
     let agreement = daily_supply(2, |_| ());
     let mut input = agreement.bill(0, &Carry::default(), &[device(daily(&[1_000]))]).input;
-    let period = DeferredPeriod { end: START, cost: 0, lowest: 0, highest: 500 };
+    let period = DeferredPeriod { end: START, cost: 0, doubt: 0, lowest: 0, highest: 500 };
     for (count, is_valid) in [(PERIODS_MAX, true), (PERIODS_MAX + 1, false)] {
         input.carry.periods = vec![period; count];
         assert_eq!(agreement.terms.evaluate(&input).is_ok(), is_valid);

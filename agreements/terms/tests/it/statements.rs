@@ -8,7 +8,7 @@ use pervade_terms::{
 };
 use serde_json::json;
 
-const DEFERRED: DeferredPeriod = DeferredPeriod { end: 1, cost: 0, lowest: 1, highest: 2 };
+const DEFERRED: DeferredPeriod = DeferredPeriod { end: 1, cost: 0, doubt: 0, lowest: 1, highest: 2 };
 
 #[test]
 fn the_estimate_is_due_only_within_the_tolerance_of_both_ends() {
@@ -41,14 +41,14 @@ fn deferring(amount: i128, [least, estimate, most]: [i128; 3]) -> Bill {
 #[test]
 fn a_bill_can_use_what_deferred_periods_have_left_and_no_more() {
     // Each row has the bill of the terms, the amounts due in an escrow and on account, and the amount held.
-    // The third bill can reach the limits of three periods less what was billed, 300 - 18. Its terms cannot divide it among
-    // them, so only 81 are certain: the 91 that one has left, less a credit of 10. The fifth gets only the 30 that the fourth has announced.
+    // The terms cannot divide the third bill, so it costs from the 91 that the second period has left to that plus its
+    // own 100. The second period's cost of 9 is in doubt too. The fifth gets only the 30 that the fourth has announced.
     // The failed one holds the range of two periods, from -20 + 4 to 200.
     let rows = [
         (Some(deferring(9, [0, 50, 999])), 9, 9 + 50, 0),
         (Some(deferring(9, [0, 999, 999])), 9, 9 - 50 + 182, 0),
-        (Some(deferring(999, [0, 5, 999])), 81, 81 - 182, 282 - 81),
-        (Some(deferring(0, [0, 0, 30])), 0, 0, 0),
+        (Some(deferring(999, [0, 5, 999])), 91 - 9, 91 - 9 - 182 + 5, 100 + 2 * 9),
+        (Some(deferring(0, [0, 0, 30])), 0, -5, 0),
         (Some(exact(999)), 130, 130, 0),
         (Some(deferring(-4, [-999, 7, 999])), -4, -4 + 7, 0),
         (None, -16, -16 - 7, 216),
