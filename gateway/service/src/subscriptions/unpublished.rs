@@ -47,12 +47,9 @@ impl Unpublished {
                 None if is_private => continue,
                 None => &ended_feed(entry),
             };
-            // A private batch can be staged again, perhaps after the enrollment. A replayed entry has given up its letter.
-            if is_private && feed.mapping == entry.mapping && self.kept.peek(&digest(entry)).is_some() {
-                continue;
-            }
-            // A device that has restarted its sequence numbers sends each message until it gives up.
-            if entry.kind == EntryKind::Signed {
+            // A private batch can be staged again, perhaps after the enrollment. A device that has restarted its
+            // sequence numbers sends each message until it gives up.
+            if entry.kind != EntryKind::Unsigned {
                 if self.kept.peek(&digest(entry)).is_some() {
                     continue;
                 }
@@ -76,9 +73,6 @@ impl Unpublished {
                 to.dead_letters.count_lost(source);
             }
         }
-        for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Private) {
-            self.kept.insert(digest(entry), ());
-        }
     }
 }
 
@@ -90,9 +84,10 @@ fn ended_feed(entry: &JournaledMessage) -> Feed {
 
 fn digest(entry: &JournaledMessage) -> u64 {
     let device = entry.device.as_ref().map_or("", |device| &device.id);
-    // A signed message has its own time in the payload, and its copies arrive at different times.
-    let time = if entry.kind == EntryKind::Signed { 0 } else { entry.arrived_at_ms }.to_be_bytes();
-    fingerprint([entry.source.as_slice(), device.as_bytes(), &time[..], &entry.payload[..]])
+    // The copies of a signed message have different numbers. A replayed private message has a new one, and so gets a
+    // new letter for the one that it has given up.
+    let number = if entry.kind == EntryKind::Signed { 0 } else { entry.number }.to_be_bytes();
+    fingerprint([entry.source.as_slice(), device.as_bytes(), &number[..], &entry.payload[..]])
 }
 
 /// Returns whether an entry became a dead letter on its arrival, because it has no readings.

@@ -145,6 +145,31 @@ async fn replays_after_an_enrollment(flags: &str) -> eyre::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_a_private_batch_that_is_staged_twice_leaves_each_letter_once() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = &start(dir.path()).await?;
+    let id = "urn:x:{{N}}";
+    let add = |member| {
+        let flags = "--private --admit 0 --mqtt BROKER/f/{{N}}";
+        testbed.run(&format!("fleet add {id} {flags} {}", mapping(dir.path(), member)?))
+    };
+    add("wrong")?;
+    testbed.run("fleet enroll urn:x:{{N}} 1 2")?;
+    // The batch of the third device is empty, so it is staged again once those before it are committed.
+    for device in 1..=3 {
+        let payloads = (0..200).map(|value| json!({ "v": value }).to_string().into_bytes());
+        testbed.broker.publish(&format!("f/{device}"), payloads.collect()).await?;
+    }
+    explained(testbed, id, |output| output.contains("600 kept")).await?;
+    add("v")?;
+    for _ in 0..2 {
+        let replayed = testbed.run("thing replay urn:x:{{N}}")?;
+        assert!(replayed.contains(", 200 still kept"), "{replayed}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_messages_from_before_an_enrollment_are_replayed_once() -> eyre::Result<()> {
     replays_after_an_enrollment("--min-trust gateway").await
 }

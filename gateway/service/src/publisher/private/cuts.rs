@@ -36,6 +36,8 @@ struct Cuts {
 
 /// The messages of one sequence number.
 pub(super) struct Batch {
+    /// The number of the first message in the journal.
+    pub(super) start: u64,
     pub(super) messages: Vec<DeviceMessage>,
     /// Whether the journal has later messages.
     pub(super) has_more: bool,
@@ -131,7 +133,7 @@ pub(super) fn batch(store: &mut dyn Store, stream: B256, position: usize) -> Res
         store.rotate_private_key(stream, end)?;
         save(store, stream, &cuts)?;
     }
-    Ok(Some(Batch { messages, has_more: end < numbers.end }))
+    Ok(Some(Batch { start, messages, has_more: end < numbers.end }))
 }
 
 /// Removes the first uncommitted batch and its messages. No commitment may be pending.

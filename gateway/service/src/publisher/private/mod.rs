@@ -43,8 +43,8 @@ pub(crate) struct PrivateSource {
 pub(crate) enum Query {
     /// Reads the gateway's position in the stream.
     Locate,
-    /// Has the node store a batch durably.
-    Stage { sequence: u64, messages: Vec<DeviceMessage> },
+    /// Has the node store a batch durably. `start` is the number of its first message in the journal.
+    Stage { sequence: u64, start: u64, messages: Vec<DeviceMessage> },
 }
 
 /// The result of a [`Query`]. `block_ms` is the time of the node's latest block.
@@ -265,7 +265,9 @@ impl PrivateQueue {
     /// Has the next batch staged.
     fn cut(&mut self, cx: &mut Context<'_>) -> Result<()> {
         self.phase = Phase::Idle;
-        let Some(Batch { mut messages, has_more }) = cuts::batch(cx.store, self.id, self.sent)? else { return Ok(()) };
+        let Some(Batch { start, mut messages, has_more }) = cuts::batch(cx.store, self.id, self.sent)? else {
+            return Ok(());
+        };
         self.next_pace.on_built(cx.input.now_ms, has_more);
         if messages.iter().any(|next| self.is_ahead(next.message.time_ms)) {
             if self.doubt != Some(Doubt::Ahead) {
@@ -277,7 +279,7 @@ impl PrivateQueue {
             messages.iter_mut().for_each(|next| next.message.time_ms = next.message.time_ms.min(self.block_ms));
         }
         let sequence = self.next_sequence();
-        self.query(cx, Query::Stage { sequence, messages });
+        self.query(cx, Query::Stage { sequence, start, messages });
         Ok(())
     }
 

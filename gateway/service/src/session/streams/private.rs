@@ -45,9 +45,7 @@ impl Queries {
 
     fn finish(&mut self, done: Option<(StreamClient, Reply)>) {
         let Some((StreamClient { stream, unenrolled, .. }, reply)) = done else { return };
-        let entry =
-            |left: DeviceMessage| JournaledMessage::private(Tenant::Anyone, stream, left.device_id, left.message);
-        self.unenrolled.extend(unenrolled.into_iter().map(entry));
+        self.unenrolled.extend(unenrolled);
         self.replies.insert(stream, reply);
     }
 
@@ -63,7 +61,7 @@ struct StreamClient {
     chain: Chain,
     gateway: Address,
     stream: B256,
-    unenrolled: Vec<DeviceMessage>,
+    unenrolled: Vec<JournaledMessage>,
 }
 
 impl StreamClient {
@@ -77,8 +75,8 @@ impl StreamClient {
                 let sequence = self.chain.view(&sequenceOfCall { stream: self.stream, gateway: self.gateway }).await?;
                 Ok(Reply::Located { sequence, has_heartbeat, block_ms: self.block_ms().await? })
             }
-            Query::Stage { sequence, messages } => {
-                let header = self.stage(U64::from(sequence), messages).await?;
+            Query::Stage { sequence, start, messages } => {
+                let header = self.stage(U64::from(sequence), start, messages).await?;
                 Ok(Reply::Staged { header, block_ms: self.block_ms().await? })
             }
         }
@@ -92,18 +90,25 @@ impl StreamClient {
     async fn stage(
         &mut self,
         sequence: U64,
+        start: u64,
         mut messages: Vec<DeviceMessage>,
     ) -> Result<PrivateBatchHeader, GatewayError> {
         let method = "pervade_submitPrivateBatch";
         let stream = self.stream;
         let gateway = self.gateway;
+        let mut numbers = Vec::from_iter((start..).take(messages.len()));
         while !messages.is_empty() {
             let count = messages.len();
             let encoded = encode_messages(&messages).into();
             let params = json!([PrivateSubmission { stream, gateway, sequence, messages: encoded }]);
             let PrivateStaging { header, not_enrolled } = self.chain.rpc(method, params).await?;
             let not_enrolled = BTreeSet::from_iter(not_enrolled);
-            self.unenrolled.extend(messages.extract_if(.., |message| not_enrolled.contains(&message.device_id)));
+            let mut numbered = Vec::from_iter(numbers.into_iter().zip(messages));
+            for (number, left) in numbered.extract_if(.., |(_, message)| not_enrolled.contains(&message.device_id)) {
+                let entry = JournaledMessage::private(Tenant::Anyone, stream, left.device_id, left.message);
+                self.unenrolled.push(JournaledMessage { number, ..entry });
+            }
+            (numbers, messages) = numbered.into_iter().unzip();
             if messages.len() < count {
                 count_messages("unenrolled", count - messages.len());
             } else if header.count as usize == count {

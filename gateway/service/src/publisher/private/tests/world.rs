@@ -118,7 +118,7 @@ impl World {
             Query::Locate => {
                 Reply::Located { sequence: self.sequence().await?, has_heartbeat, block_ms: self.times_ms[0] }
             }
-            Query::Stage { sequence, messages } => {
+            Query::Stage { sequence, messages, .. } => {
                 self.step().await?;
                 Reply::Staged { header: self.stage(sequence, messages).await?, block_ms: self.time_ms().await? }
             }
