@@ -5,7 +5,10 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, keccak256};
 use clap::Args;
-use pervade_contracts::{fleet::split_placeholder, thing_name};
+use pervade_contracts::{
+    fleet::{instance_name, split_placeholder},
+    thing_name,
+};
 use pervade_rpc_types::{EventFilter, EventKind, ObservationPage, RegisteredThing};
 use serde::Deserialize;
 use serde_json::json;
@@ -249,22 +252,36 @@ impl ReadingFilter {
     }
 }
 
-/// Returns a warning if a retired public thing of the same owner had the ID `name`. The ID now selects `thing`, and so
-/// leaves out the other's readings.
+/// Returns a warning if a retired public thing of the same owner had the ID `name`, alone or in a fleet with the same ID.
+/// The ID now selects `thing`, and so leaves out the other's readings.
 pub async fn retired_thing_warning(node: &dyn NodeClient, name: &str, thing: &RegisteredThing) -> Option<String> {
-    let earlier = thing_name(thing.owner, name);
-    if earlier == thing.thing || parse_hash(name).is_some() {
-        return None;
+    let mut candidates = vec![thing_name(thing.owner, name)];
+    if let Some(fleet) = thing.fleet.filter(|_| thing.private) {
+        let ids: Vec<Option<String>> =
+            call(node, "pervade_getThingIds", json!([[fleet], true])).await.unwrap_or_default();
+        candidates.extend(ids.iter().flatten().map(|id| instance_name(thing_name(thing.owner, id), name)));
     }
-    let ids: Vec<Option<String>> = call(node, "pervade_getThingIds", json!([[earlier]])).await.unwrap_or_default();
-    if ids.iter().all(Option::is_none) {
-        // A node prunes a thing's registration before its readings.
-        let member = if split_placeholder(name).is_some() { "fleet" } else { "source" };
-        let query = json!([{member: earlier, "fromBlock": "earliest", "limit": "0x1"}]);
-        let page: ObservationPage = call(node, "pervade_getObservations", query).await.ok()?;
-        page.observations.first()?;
+    for earlier in candidates.into_iter().filter(|it| *it != thing.thing && parse_hash(name).is_none()) {
+        if has_existed(node, earlier, split_placeholder(name).is_some()).await {
+            let advice = format!("for its readings, name {earlier} instead");
+            return Some(format!("a retired public thing also had the ID {name}; {advice}"));
+        }
     }
-    Some(format!("a retired public thing also had the ID {name}; for its readings, name {earlier} instead"))
+    None
+}
+
+/// Returns whether the node has a registration or a reading of a public thing or fleet.
+async fn has_existed(node: &dyn NodeClient, thing: B256, is_fleet: bool) -> bool {
+    let ids: Vec<Option<String>> = call(node, "pervade_getThingIds", json!([[thing]])).await.unwrap_or_default();
+    if ids.iter().any(Option::is_some) {
+        return true;
+    }
+    // A node prunes a thing's registration before its readings.
+    let member = if is_fleet { "fleet" } else { "source" };
+    let query = json!([{member: thing, "fromBlock": "earliest", "limit": "0x1"}]);
+    call::<ObservationPage>(node, "pervade_getObservations", query)
+        .await
+        .is_ok_and(|page| !page.observations.is_empty())
 }
 
 fn parse_hash(name: &str) -> Option<B256> {

@@ -235,6 +235,8 @@ pub fn run(command: ThingCommand) -> Result<(), CliError> {
                 account.send(THINGS_ADDRESS, &IThings::retireCall { thing }).await?;
                 print_field("retired", &format!("{thing}  {}", args.thing));
                 print_field("note", "its alarms and other triggers stop; if you add the ID again, create new ones");
+                let kept = "its readings stay under the identifier above, even if another thing or fleet gets its IDs";
+                print_field("note", kept);
                 Ok(())
             }
         }

@@ -55,6 +55,24 @@ async fn long_a_thing_that_returns_publishes_nothing_of_its_private_time() -> ey
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_a_device_of_a_fleet_that_becomes_private_points_to_its_public_readings() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = format!("fleet add urn:f:{{{{N}}}} --mqtt BROKER/f/{{{{N}}}} {MAPPING}");
+    testbed.run(&add)?;
+    let device = printed_id(&testbed.run("fleet enroll urn:f:{{N}} 1")?, "thing")?;
+    assert!(testbed.run("thing remove urn:f:{{N}}")?.contains("its readings stay under the identifier"));
+
+    testbed.run(&format!("{add} --private --admit 1"))?;
+    wait_until("the warning", async || {
+        testbed.publish("f/1", payload(77)).await?;
+        let output = testbed.command("thing history urn:f:1")?.output()?;
+        Ok(String::from_utf8(output.stderr)?.contains(&format!("name {device} instead")))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_an_alarm_stays_open_after_an_enrollment_and_after_pruning() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
