@@ -297,7 +297,7 @@ fn a_cap_just_below_the_rating_applies_to_a_late_period() {
 
 #[test]
 fn long_what_each_period_has_cost_within_its_limits_is_always_due_or_held() {
-    for seed in 0..std::env::var("GAMES").map_or(300, |it| it.parse().unwrap()) {
+    for seed in 0..500 {
         let mut random = StdRng::seed_from_u64(seed);
         let days = random.random_range(2..=5);
         let has_export = random.random();
