@@ -17,7 +17,7 @@ const KEPT_MAX: u32 = 65_536;
 
 /// The keeper of the entries that were not published.
 pub(super) struct Unpublished {
-    /// The digests of the private and signed entries that have become dead letters.
+    /// The digests of the private and signed entries that have been left out.
     kept: LruMap<u64, ()>,
 }
 
@@ -38,6 +38,14 @@ impl Unpublished {
         let mut pending = Vec::new();
         for entry in entries.iter().filter(|entry| entry.mapping != OFFLINE_MAPPING && *entry.payload != ONLINE_PAYLOAD)
         {
+            // A private batch can be staged again, perhaps after the enrollment or with another mapping. A device that
+            // has restarted its sequence numbers sends each message until it gives up.
+            if entry.kind != EntryKind::Unsigned {
+                if self.kept.peek(&digest(entry)).is_some() {
+                    continue;
+                }
+                self.kept.insert(digest(entry), ());
+            }
             let feed = things.get(&entry.source).and_then(|thing| thing.feed_of(entry));
             let is_private = entry.kind == EntryKind::Private;
             let has_ended = feed.is_none();
@@ -47,14 +55,6 @@ impl Unpublished {
                 None if is_private => continue,
                 None => &ended_feed(entry),
             };
-            // A private batch can be staged again, perhaps after the enrollment. A device that has restarted its
-            // sequence numbers sends each message until it gives up.
-            if entry.kind != EntryKind::Unsigned {
-                if self.kept.peek(&digest(entry)).is_some() {
-                    continue;
-                }
-                self.kept.insert(digest(entry), ());
-            }
             // A crash can come between storing a letter and removing its entry, and another mapping may have left one.
             let may_repeat = is_private
                 || has_ended

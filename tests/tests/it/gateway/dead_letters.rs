@@ -163,6 +163,7 @@ async fn long_a_private_batch_that_is_staged_twice_leaves_each_letter_once() -> 
     explained(testbed, id, |output| output.contains("600 kept")).await?;
     add("v")?;
     for _ in 0..2 {
+        testbed.publish("f/1", r#"{"v":-1}"#).await?;
         let replayed = testbed.run("thing replay urn:x:{{N}}")?;
         assert!(replayed.contains(", 200 still kept"), "{replayed}");
     }
