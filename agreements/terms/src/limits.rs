@@ -74,9 +74,9 @@ impl Limits {
             bill.lines.push(Line::lump_sum("Beyond the limit of the agreement", difference));
         }
 
-        // The deferred time can cost only what this bill has left of its limits, which is what an escrow still has.
-        let unused_credit = lowest.min(0).saturating_sub(bill.amount.least.min(0));
-        let unused_charge = highest.max(0).saturating_sub(bill.amount.most.max(0));
+        // The deferred time can cost only what this bill has left of its limits. A late credit can also undo a charge.
+        let unused_credit = lowest.min(0).saturating_sub(bill.amount.least);
+        let unused_charge = highest.max(0).saturating_sub(bill.amount.most);
         bill.deferred_amount = bill.deferred_amount.clamped(unused_credit.min(0), unused_charge.max(0));
         bill.deferred_amount.least = bill.deferred_amount.least.min(0);
 

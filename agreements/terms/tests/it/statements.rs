@@ -43,7 +43,7 @@ fn a_bill_can_use_what_deferred_periods_have_left_and_no_more() {
     // Each row has the bill of the terms, the amounts due in an escrow and on account, and the amount held.
     // The terms cannot divide the third bill, so it costs from the 91 that the second period has left to that plus its
     // own 100. The second period's cost of 9 is in doubt too. The fifth gets only the 30 that the fourth has announced.
-    // The failed one holds the range of two periods, from -20 + 4 to 200.
+    // The failed one holds the range of two periods, from -20 + 4 to 200 + 4.
     let rows = [
         (Some(deferring(9, [0, 50, 999])), 9, 9 + 50, 0),
         (Some(deferring(9, [0, 999, 999])), 9, 9 - 50 + 182, 0),
@@ -51,7 +51,7 @@ fn a_bill_can_use_what_deferred_periods_have_left_and_no_more() {
         (Some(deferring(0, [0, 0, 30])), 0, -5, 0),
         (Some(exact(999)), 130, 130, 0),
         (Some(deferring(-4, [-999, 7, 999])), -4, -4 + 7, 0),
-        (None, -16, -16 - 7, 216),
+        (None, -16, -16 - 7, 220),
         (Some(exact(-999)), -10, -10, 0),
     ];
     for is_on_account in [false, true] {
