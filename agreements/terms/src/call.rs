@@ -113,11 +113,11 @@ impl Input {
         keccak256(all.abi_encode_params())
     }
 
-    /// Returns the input that bills only the time which earlier periods have deferred, up to the Unix second `end`.
-    pub(crate) fn until(&self, end: u64, is_last: bool) -> Self {
-        let period = Period { start: end, end, is_last, ..self.period };
+    /// Returns the input that bills all the time which a carry defers up to the Unix second `end`.
+    pub(crate) fn until(&self, end: u64, carry: &Carry) -> Self {
+        let period = Period { start: end, end, is_last: true, ..self.period };
         let deferred_seconds = end.saturating_sub(self.window(0).start);
-        Self { period, changes: Vec::new(), ..self.clone() }.part(0, Carry { deferred_seconds, ..self.carry.clone() })
+        Self { period, changes: Vec::new(), ..self.clone() }.part(0, Carry { deferred_seconds, ..carry.clone() })
     }
 
     /// Returns the input of the same time as a last period that has no readings.

@@ -19,7 +19,7 @@ pub(crate) struct EarlierTime {
     end: u64,
     /// What the bill's own time would cost without any readings, if a limit depends on that.
     silent: Option<Range>,
-    /// Whether a gap leaves the division open, and the terms bill no time below zero.
+    /// Whether a gap leaves the division open, and the terms bill none of the earlier time below zero.
     has_no_credits: bool,
 }
 
@@ -40,9 +40,12 @@ impl EarlierTime {
         let unknown = Range { least: bill.amount.least.min(0), estimate: 0, most: bill.amount.most.max(0) };
         let mut earlier = Self { end, ..Self::default() };
         for period in periods {
-            let part = terms.evaluate(&input.until(period.end, period.end <= billed_until)).ok();
-            earlier.deferred = part.as_ref().map(|it| it.deferred_amount).unwrap_or_default();
-            earlier.periods.push((period, part.map_or(unknown, |it| it.amount)));
+            let cost = |carry: &Carry| terms.evaluate(&input.until(period.end, carry)).ok().map(|it| it.amount);
+            // One register can return while another stays silent, so only the difference shows what has been billed.
+            let deferred = if period.end > billed_until { cost(&bill.next()) } else { Some(Range::default()) };
+            let billed = cost(&input.carry).zip(deferred).map(|(all, deferred)| all.without(deferred));
+            earlier.deferred = deferred.unwrap_or_default();
+            earlier.periods.push((period, billed.unwrap_or(unknown)));
         }
 
         // Most bills have no gap and stay far from their limits, and so need no further call.
@@ -50,13 +53,13 @@ impl EarlierTime {
             let unbounded = Range { least: i128::MIN, estimate: 0, most: i128::MAX };
             terms.evaluate(&input).map_or(unbounded, |it| it.amount)
         };
-        let own = reach.less(reach_of(earlier.cost().swapped(), earlier.deferred).swapped());
+        let own = reach.less(reach_of(earlier.cost(), earlier.deferred));
         let is_divided = bill.deferred_seconds > 0 || !earlier.periods.is_empty();
         if is_divided && limits.cut_off(own) {
             earlier.silent = Some(silent(input.without_readings(Carry::default())));
         }
         if earlier.periods.iter().any(|(_, cost)| cost.least < cost.most) {
-            let deferred = input.until(input.period.start, true).without_readings(input.carry.clone());
+            let deferred = input.until(input.period.start, &input.carry).without_readings(input.carry.clone());
             earlier.has_no_credits = silent(deferred).least >= 0;
         }
         earlier
@@ -79,7 +82,7 @@ impl EarlierTime {
         let billed_until = self.end.saturating_sub(bill.deferred_seconds);
         bill.periods = shares.iter().filter(|it| it.period.end > billed_until).map(Share::updated_period).collect();
         // If the limits cut off a deferred credit, the carry's range cannot show that the next bill needs a division.
-        let credit = bill.amount.least.min(0).saturating_add(bill.deferred_amount.least);
+        let credit = bill.amount.least.saturating_add(bill.deferred_amount.least);
         if !bill.periods.iter().any(DeferredPeriod::is_limited) && credit >= limits.lowest.min(0) {
             bill.periods.clear();
         }
@@ -129,7 +132,7 @@ impl EarlierTime {
         let mut before = Range::default();
         for (period, cost) in self.periods.iter().copied().chain([(own, total)]) {
             let mut further = cost.less(before);
-            if self.has_no_credits && further.estimate >= 0 {
+            if self.has_no_credits && shares.len() < self.periods.len() && further.estimate >= 0 {
                 further.least = further.least.max(0);
             }
             shares.push(Share { period, further });

@@ -73,6 +73,14 @@ impl Range {
         }
     }
 
+    /// Returns the range of a sum without one of its independent parts.
+    pub(crate) fn without(self, part: Self) -> Self {
+        let Self { least, estimate, most } = self.less(part.swapped());
+        // Each range is rounded, so the ends can cross.
+        let [least, most] = [least.min(most), least.max(most)];
+        Self { least, estimate: estimate.clamp(least, most), most }
+    }
+
     pub(crate) fn checked_add(self, other: Self) -> Option<Self> {
         Some(Self {
             least: self.least.checked_add(other.least)?,

@@ -178,11 +178,19 @@ fn a_minimum_holds_only_what_a_gap_across_periods_leaves_open() {
 
 /// Bills daily periods of a meter that falls silent at `last`, and sends its backlog in the last period.
 fn after_backlog(agreement: &Agreement, last: u64, sources: &[Vec<Message>]) -> Vec<Evidence> {
+    after_backlogs(agreement, &vec![last; sources.len()], sources)
+}
+
+/// Like [`after_backlog`], with a time for each source.
+fn after_backlogs(agreement: &Agreement, last: &[u64], sources: &[Vec<Message>]) -> Vec<Evidence> {
     let mut bills = Vec::<Evidence>::new();
     let count = agreement.boundaries.len() - 1;
     for index in 0..count {
-        let has_arrived = |message: &&Message| index + 1 == count || message.time_ms <= (START + last) * 1_000;
-        let known = Vec::from_iter(sources.iter().map(|it| device(it.iter().filter(has_arrived).cloned().collect())));
+        let arrived = |(messages, last): (&Vec<Message>, &u64)| {
+            let has_arrived = |message: &&Message| index + 1 == count || message.time_ms <= (START + last) * 1_000;
+            device(messages.iter().filter(has_arrived).cloned().collect())
+        };
+        let known = Vec::from_iter(sources.iter().zip(last).map(arrived));
         bills.push(agreement.bill(index, &bills.last().map(Evidence::next).unwrap_or_default(), &known));
     }
     bills
@@ -297,14 +305,16 @@ fn a_cap_just_below_the_rating_applies_to_a_late_period() {
 
 #[test]
 fn long_what_each_period_has_cost_within_its_limits_is_always_due_or_held() {
-    for seed in 0..500 {
+    for seed in 0..1_000 {
         let mut random = StdRng::seed_from_u64(seed);
         let days = random.random_range(2..=5);
         let has_export = random.random();
         // At either tariff, a day at 1 kW costs 6.00.
         let varying = json!([{"from": "08:00", "value": "0.35"}, {"from": "20:00", "value": "0.15"}]);
         let prices = if random.random() { varying } else { json!([{"value": "0.25"}]) };
+        let standing_charge: i128 = *[0, 3].choose(&mut random).unwrap();
         let mut agreement = daily_supply(days, |file| {
+            file["parameters"]["standingCharge"] = json!(standing_charge.to_string());
             file["parameters"]["registers"][0]["prices"] = prices;
             if has_export {
                 add_export(file);
@@ -316,23 +326,30 @@ fn long_what_each_period_has_cost_within_its_limits_is_always_due_or_held() {
         let mut watts = |levels: &[u64]| Vec::from_iter((0..days).map(|_| *levels.choose(&mut random).unwrap()));
         let import = watts(&[0, 500, 2_000, 4_000]);
         let export = watts(if has_export { &[0, 0, 0, 1_000, 3_000] } else { &[0] });
-        let cost = |day: usize| (i128::from(import[day]) - i128::from(export[day])) * 6 / 10;
+        let cost = |day: usize| 100 * standing_charge + (i128::from(import[day]) - i128::from(export[day])) * 6 / 10;
         let owed = (0..days).map(|day| cost(day).clamp(lowest, highest)).sum::<i128>();
 
-        // Readings of the hours between the ends of a gap are lost, and those after `last` are late.
+        // Each register loses the readings of some hours, and sends those after another hour only for the last bill.
+        let hours = 24 * days as u64;
+        let hour_of = |it: &Message| (it.time_ms / 1_000 - START) / HOUR;
         let mut gaps = Vec::new();
-        for _ in 0..random.random_range(0..=2) {
-            let from = random.random_range(1..24 * days as u64 - 1);
-            gaps.push(from + 1..random.random_range(from + 1..24 * days as u64));
+        let mut last = Vec::new();
+        let mut sources = Vec::new();
+        for watts in [&import, &export].into_iter().take(1 + usize::from(has_export)) {
+            let mut messages = daily(watts);
+            for _ in 0..random.random_range(0..=2) {
+                let from = random.random_range(2..hours);
+                let gap = from..random.random_range(from..hours);
+                messages.retain(|it| !gap.contains(&hour_of(it)));
+                gaps.push((sources.len(), gap));
+            }
+            last.push(random.random_range(1..=hours) * HOUR);
+            sources.push(messages);
         }
-        let is_kept = |it: &Message| !gaps.iter().any(|gap| gap.contains(&((it.time_ms / 1_000 - START) / HOUR)));
-        let registers = [&import, &export].into_iter().take(1 + usize::from(has_export));
-        let sources = Vec::from_iter(registers.map(|it| Vec::from_iter(daily(it).into_iter().filter(is_kept))));
-        let last = random.random_range(1..=days as u64 * 24);
 
-        let bills = after_backlog(&agreement, last * HOUR, &sources);
+        let bills = after_backlogs(&agreement, &last, &sources);
         let (due, held) = total(&bills);
-        let case = format!("{import:?} less {export:?} within {lowest} to {highest}, gaps {gaps:?}, last {last}");
+        let case = format!("{import:?} less {export:?} within {lowest} to {highest}, gaps {gaps:?}, last {last:?}");
         // Each bill rounds.
         let rounding = days as i128;
         assert!((due - rounding..=due + held + rounding).contains(&owed), "{due} and {held} for {owed}: {case}");
@@ -347,6 +364,28 @@ fn the_range_of_a_gap_allows_for_a_cap_in_one_period_and_a_credit_in_another() {
     let sources = [daily(&[0, 10_000, 0, 0]), daily(&[0, 0, 2_000, 0])].map(|it| with_gap(it, 12, 75));
     let (due, held) = total(&agreement.bills(&sources));
     assert!((due..=due + held).contains(&(1_000 - 1_200)), "{due} and {held}");
+}
+
+#[test]
+fn a_late_register_undoes_what_the_other_has_billed() {
+    // Each row has the limits, the watts and the last timely hour of both registers, and the cost of two days.
+    for (lowest, highest, watts, last, owed) in
+        [(0, 9_000, [1_000, 1_000], [48, 1], 0), (-9_000, 700, [2_000, 1_000], [1, 48], 1_200)]
+    {
+        let mut agreement = with_export(2);
+        agreement.limits = Limits { lowest, highest, ..agreement.limits };
+        let bills = after_backlogs(&agreement, &last.map(|it| it * HOUR), &watts.map(|it| daily(&[it; 2])));
+        assert_eq!(total(&bills), (owed, 0));
+    }
+}
+
+#[test]
+fn a_gap_of_one_register_is_held_while_the_other_is_still_silent() {
+    let mut agreement = with_export(4);
+    agreement.limits = Limits { lowest: -100, tolerance: 0, ..agreement.limits };
+    let sources = [with_gap(daily(&[0; 4]), 1, 95), with_gap(daily(&[1_000; 4]), 24, 60)];
+    let (due, held) = total(&agreement.bills(&sources));
+    assert!((due..=due + held).contains(&-400), "{due} and {held}");
 }
 
 #[test]
