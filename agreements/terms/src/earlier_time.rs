@@ -19,7 +19,7 @@ pub(crate) struct EarlierTime {
     end: u64,
     /// What the bill's own time would cost without any readings, if a limit depends on that.
     silent: Option<Range>,
-    /// Whether a gap leaves the division open, and the terms bill none of the earlier time below zero.
+    /// Whether a gap leaves the division open, and the terms bill no time below zero.
     has_no_credits: bool,
 }
 
@@ -58,9 +58,10 @@ impl EarlierTime {
         if is_divided && limits.cut_off(own) {
             earlier.silent = Some(silent(input.without_readings(Carry::default())));
         }
-        if earlier.periods.iter().any(|(_, cost)| cost.least < cost.most) {
-            let deferred = input.until(input.period.start, &input.carry).without_readings(input.carry.clone());
-            earlier.has_no_credits = silent(deferred).least >= 0;
+        if earlier.periods.iter().any(|(_, cost)| cost.least < cost.most) && input.changes.is_empty() {
+            // If all time is deferred, no standing charge hides a credit.
+            let all = input.until(end, &input.carry).without_readings(input.carry.clone());
+            earlier.has_no_credits = silent(all).least >= 0;
         }
         earlier
     }
@@ -132,7 +133,7 @@ impl EarlierTime {
         let mut before = Range::default();
         for (period, cost) in self.periods.iter().copied().chain([(own, total)]) {
             let mut further = cost.less(before);
-            if self.has_no_credits && shares.len() < self.periods.len() && further.estimate >= 0 {
+            if self.has_no_credits && further.estimate >= 0 {
                 further.least = further.least.max(0);
             }
             shares.push(Share { period, further });
