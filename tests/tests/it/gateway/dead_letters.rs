@@ -157,10 +157,15 @@ async fn long_a_private_batch_that_is_staged_twice_leaves_each_letter_once() -> 
     testbed.run("fleet enroll urn:x:{{N}} 1 2")?;
     // The batch of the third device is empty, so it is staged again once those before it are committed.
     for device in 1..=3 {
-        let payloads = (0..200).map(|value| json!({ "v": value }).to_string().into_bytes());
+        let payloads = (0..200).map(|value| json!({ "v": value % 100 }).to_string().into_bytes());
         testbed.broker.publish(&format!("f/{device}"), payloads.collect()).await?;
     }
     explained(testbed, id, |output| output.contains("600 kept")).await?;
+    // A message that is first staged under another mapping gets a second, marked letter.
+    wait_until("an empty journal", async || {
+        Ok(testbed.node.rpc.call("pervade_gatewayStatus", json!([])).await?["messages"] == 0)
+    })
+    .await?;
     add("v")?;
     for _ in 0..2 {
         testbed.publish("f/1", r#"{"v":-1}"#).await?;
