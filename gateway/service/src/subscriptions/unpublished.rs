@@ -38,6 +38,13 @@ impl Unpublished {
         let mut pending = Vec::new();
         for entry in entries.iter().filter(|entry| entry.mapping != OFFLINE_MAPPING && *entry.payload != ONLINE_PAYLOAD)
         {
+            let feed = things.get(&entry.source).and_then(|thing| thing.feed_of(entry));
+            let is_private = entry.kind == EntryKind::Private;
+            let has_ended = feed.is_none();
+            // Such an entry is not remembered, so it still gets its letter if the subscription returns in time.
+            if is_private && has_ended {
+                continue;
+            }
             // A private batch can be staged again, perhaps after the enrollment or with another mapping. A device that
             // has restarted its sequence numbers sends each message until it gives up.
             if entry.kind != EntryKind::Unsigned {
@@ -46,13 +53,9 @@ impl Unpublished {
                 }
                 self.kept.insert(digest(entry), ());
             }
-            let feed = things.get(&entry.source).and_then(|thing| thing.feed_of(entry));
-            let is_private = entry.kind == EntryKind::Private;
-            let has_ended = feed.is_none();
             let feed: &Feed = match feed {
                 Some(feed) if has_letter(feed, entry, &to.journal) => continue,
                 Some(feed) => feed,
-                None if is_private => continue,
                 None => &ended_feed(entry),
             };
             // A crash can come between storing a letter and removing its entry, and another mapping may have left one.
@@ -137,7 +140,9 @@ mod tests {
             entry(EntryKind::Signed, 4),
             entry(EntryKind::Private, 5),
         ];
-        Unpublished::new().keep(&entries, &BTreeMap::new(), &to).await;
+        let mut unpublished = Unpublished::new();
+        unpublished.keep(&entries, &BTreeMap::new(), &to).await;
+        assert!(unpublished.kept.peek(&digest(&entries[4])).is_none(), "the private entry has no letter");
 
         let files = to.dead_letters.files(B256::ZERO).await.unwrap();
         assert_eq!(Vec::from_iter(files.iter().map(|file| file.of.owner)), [owner]);
