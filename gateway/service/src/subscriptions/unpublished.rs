@@ -128,6 +128,7 @@ mod tests {
         let entry = |kind, arrived_at_ms| JournaledMessage {
             kind,
             owner,
+            number: arrived_at_ms,
             feed: 7,
             payload: "warm".into(),
             arrived_at_ms,
