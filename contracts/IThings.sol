@@ -221,7 +221,7 @@ interface IThings is IPrecompile {
     /// @param position 1 for the stream's first batch, 2 for the next, and so on.
     /// @param accepted A bitmap in which bit i is set if entry i was published. The others emitted MessageRejected.
     event BatchIngested(bytes32 indexed stream, address indexed gateway, uint64 position, bytes32 head, uint256 accepted);
-    /// @notice Emitted when one of a stream's gateways submits a batch whose parent is not the head. The batch has no other effect.
+    /// @notice Emitted for a batch whose parent is not the head of its stream, or of its queue of signed batches. The batch has no other effect.
     event BatchStale(bytes32 indexed stream, address indexed gateway, bytes32 batchHash, bytes32 parent);
     event AllowanceSet(address indexed owner, address indexed gateway, uint128 value);
     /// @notice Emitted when an owner pays a gateway `value` wei for the `gas` of its accepted messages. If the allowance or the owner's
@@ -467,6 +467,7 @@ interface IThings is IPrecompile {
     /// A stream comprises the things that have the same owner, gateways and minimum trust level (Gateway or Quorum). Each batch names
     /// the previous one as its parent. A batch whose parent is not the stream's head only emits BatchStale.
     /// A batch of signed messages has no stream and no confirmations. Any account can send it, as a compact form of publishBatch.
+    /// Unless its parent is zero, that must be the last signed batch of the same sender and owner.
     /// @dev A call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent nor the quorum.
     /// @param batch The encoded batch, as specified in docs/specification/things.md.
     /// @param confirmations The concatenated 65-byte signatures of other gateways over BatchConfirmation(bytes32 batchHash). If the

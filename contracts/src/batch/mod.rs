@@ -1,12 +1,14 @@
 //! The arguments of `IThings.ingest`: a [`Batch`] of messages, and the confirmations of other gateways.
 //!
 //! The batches of a [`Stream`] form a hash chain. The hash of a batch is the keccak256 hash of its encoding, which
-//! is specified below. Signed messages need no stream, because the chain accepts each sequence number once.
+//! is specified below. Signed messages need no stream, because the chain accepts each sequence number once. Their batch
+//! only names a parent if it must not overtake that one.
 //!
 //! # Encoding, version 1
 //! ```text
 //! batch  = 0x01 . parent (32) . owner (20) . is quorum (1) . list(gateway (20)) . list(group) . list(entry)
-//!        | 0x81 . list(group) . list(entry . number(sequence) . bytes(signature))   signed, and without flags
+//!        | 0x81 . parent (32) . owner (20) . list(group) . list(entry . number(sequence) . bytes(signature))
+//!                                                                              signed, and without flags
 //! group  = 0 . mapping (32) . number(base time)                                for things
 //!        | 1 . mapping (32) . number(base time) . fleet (32) . bytes(prefix)   for the instances of a fleet
 //! entry  = number(index of the group) . flags (1) . number(time - base time) . [number(delay)]
@@ -135,18 +137,26 @@ impl Entry {
 /// Signed messages, or the unsigned ones of one stream, in the order in which the chain processes them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
-    /// The stream of every entry's thing.
+    /// The stream of every entry's thing. That of signed entries has only an owner, which names one of the sender's
+    /// queues and need not own the things.
     pub stream: Stream,
-    /// The hash of the stream's previous batch, or zero for its first batch.
+    /// The hash of the stream's previous batch, or zero for its first batch. For signed entries, zero means that they
+    /// may follow any batch.
     pub parent: B256,
     /// Between 1 and `batch_messages_max` messages.
     pub entries: Vec<Entry>,
 }
 
 impl Batch {
-    /// Returns a batch of signed entries. Its stream is empty, and its parent is zero.
+    /// Returns a batch of signed entries that may follow any other.
     pub fn of_signed(entries: Vec<Entry>) -> Self {
         Self { stream: Stream::default(), parent: B256::ZERO, entries }
+    }
+
+    /// Makes a signed batch part of the sender's queue for `owner`. Unless `parent` is zero, it must be the hash of the
+    /// last batch of that queue on chain.
+    pub fn following(self, owner: Address, parent: B256) -> Self {
+        Self { stream: Stream { owner, ..self.stream }, parent, ..self }
     }
 
     /// Returns whether the entries are signed.
@@ -159,9 +169,9 @@ impl Batch {
     pub fn encode(&self) -> Vec<u8> {
         let (groups, indexes) = groups_of(&self.entries);
         let mut out = Writer(alloc::vec![if self.is_signed() { SIGNED_VERSION } else { VERSION }]);
+        out.raw(self.parent.as_slice());
+        out.raw(self.stream.owner.as_slice());
         if !self.is_signed() {
-            out.raw(self.parent.as_slice());
-            out.raw(self.stream.owner.as_slice());
             out.raw(&[self.stream.is_quorum.into()]);
             out.count(self.stream.gateways.len());
             self.stream.gateways.iter().for_each(|gateway| out.raw(gateway.as_slice()));
@@ -385,7 +395,7 @@ impl<'a> Reader<'a> {
         }
         let (is_signed, parent, stream) = match self.byte()? {
             VERSION => (false, self.array()?.into(), self.stream(limits)?),
-            SIGNED_VERSION => (true, B256::ZERO, Stream::default()),
+            SIGNED_VERSION => (true, self.array()?.into(), Stream { owner: self.array()?.into(), ..Stream::default() }),
             _ => return Err(BatchFault::UnknownVersion),
         };
         let groups = self.list(limits.batch_messages_max, BatchFault::EntryCount, Reader::group)?;

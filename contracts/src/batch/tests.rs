@@ -118,11 +118,12 @@ fn enforces_each_limit_at_its_edge() {
 }
 
 #[test]
-fn signed_batch_has_no_stream_and_no_flags() {
+fn signed_batch_has_no_gateways_and_no_flags() {
     let signed = Some(Signed { sequence: 300, signature: Bytes::from_static(b"sig") });
     let first = Entry { signed, mapping: B256::ZERO, ..entry(Device::Thing(B256::repeat_byte(7)), 5, b"p") };
-    let golden = [&[0x81, 1, 0][..], &[0; 32], &[5, 1, 0, 0, 0], &[7; 32], b"\x01p\xac\x02\x03sig"].concat();
-    let batch = Batch::of_signed([first.clone()].into());
+    let header = [&[0x81][..], &[8; 32], &[9; 20]].concat();
+    let golden = [&header[..], &[1, 0], &[0; 32], &[5, 1, 0, 0, 0], &[7; 32], b"\x01p\xac\x02\x03sig"].concat();
+    let batch = Batch::of_signed([first.clone()].into()).following(Address::repeat_byte(9), B256::repeat_byte(8));
     assert_eq!((Batch::decode(&golden), batch.encode()), (Ok(batch), golden));
     let flagged = Batch::of_signed([Entry { possible_duplicate: true, ..first.clone() }].into());
     assert_eq!(Batch::decode(&flagged.encode()), Err(BatchFault::NotCanonical));

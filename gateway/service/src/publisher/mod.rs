@@ -50,7 +50,7 @@ pub(crate) use io::{
 pub(crate) use ledger::Start;
 pub(crate) use message::PeerMessage;
 pub(crate) use private::{PrivateSource, Query, Reply, cuts};
-pub(crate) use signed::{Screening, SignedMember, SignedOutcome, SignedSource};
+pub(crate) use signed::{Screening, SignedMember, SignedOutcome, SignedSource, encode_signed};
 
 use alloy_primitives::{Address, B256, FixedBytes};
 use lanes::Mark;

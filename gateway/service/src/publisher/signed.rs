@@ -1,8 +1,9 @@
 //! The batches of one tenant's device-signed messages.
 //!
 //! The chain accepts each sequence number of a thing once, so nothing is stored but the entries. Each source has a
-//! cursor, and after any doubt the cursors return to the start. A tenant that relays or forges another tenant's message
-//! cannot hold the genuine one back, because each has its own batches.
+//! cursor, and after any doubt the cursors return to the start. A batch names the pending one before it as its parent,
+//! so the messages keep their order if that one fails. A tenant that relays or forges another tenant's message cannot
+//! hold the genuine one back, because each has its own batches.
 use super::{
     BatchId, Context, DropCause, Dropped, Refusal, Submission,
     gas::{BATCH_GAS, GasModel, HEADER_BYTES, encoded_bytes},
@@ -17,12 +18,12 @@ use crate::{
     envelope,
     limits::{UNVERIFIED_MAX, UNVERIFIED_TIMEOUT},
 };
-use alloy_primitives::{B256, Bytes, keccak256};
+use alloy_primitives::{Address, B256, Bytes, keccak256};
 use alloy_sol_types::SolError;
 use pervade_bindings::Tenant;
 use pervade_contracts::{
     IThings, Rules,
-    batch::{Batch, Device, Entry},
+    batch::{self, Batch, Device, Entry},
 };
 use pervade_journal::{CLOCK_SKEW_MAX, EntryKind, JournaledMessage, Page};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +71,16 @@ impl SignedMember {
     }
 }
 
+/// Encodes the batch of a submission's signed messages. A zero `parent` lets it follow any batch.
+pub(crate) fn encode_signed(submission: &Submission, parent: B256) -> Bytes {
+    let owner = match submission.tenant {
+        Tenant::Account(account) => account,
+        Tenant::Anyone => Address::ZERO,
+    };
+    let entries = submission.signed.iter().map(SignedMember::entry).collect();
+    Batch::of_signed(entries).following(owner, parent).encode().into()
+}
+
 /// The result of checking a message against the chain before it is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Screening {
@@ -113,6 +124,8 @@ pub(super) struct SignedQueue {
     counted: usize,
     /// The unsettled entries of each pending batch.
     sent: BTreeMap<B256, BTreeMap<MessageKey, SignedMember>>,
+    /// The hash of the encoding of the last batch that was sent.
+    last_hash: B256,
     postponed: BTreeMap<u64, Postponed>,
     /// The entries that the next step removes, with the cause unless they are on chain.
     leaving: Vec<(u64, Option<DropCause>)>,
@@ -132,6 +145,7 @@ impl SignedQueue {
             cursors: BTreeMap::new(),
             counted: 0,
             sent: BTreeMap::new(),
+            last_hash: B256::ZERO,
             postponed: BTreeMap::new(),
             leaving: Vec::new(),
             has_failed: false,
@@ -359,13 +373,14 @@ impl SignedQueue {
             }
         }
         submission.entries = submission.signed.len();
-        submission.encoded =
-            Batch::of_signed(submission.signed.iter().map(SignedMember::entry).collect()).encode().into();
+        let parent = if self.sent.is_empty() { B256::ZERO } else { self.last_hash };
+        submission.encoded = encode_signed(submission, parent);
     }
 
     pub(super) fn on_sent(&mut self, submission: &Submission) {
         let members = submission.signed.iter().map(|member| (member.key(), member.clone()));
         self.sent.insert(submission.id.hash, members.collect());
+        self.last_hash = batch::hash(&submission.encoded);
         self.gas.on_sent();
     }
 

@@ -346,16 +346,7 @@ impl<P> Transactions<P> {
         if now.saturating_duration_since(stall.since) >= REPLACE_AFTER && block >= stall.block + REPLACE_AFTER_BLOCKS {
             self.stall = None;
             let tip = chain.tip().await?;
-            // A batch of an earlier process must not overtake the one before it, so those are canceled from the last.
-            if !self.in_flight.contains_key(&first) {
-                for later in (first.saturating_add(1)..self.next).rev() {
-                    let is_inherited = self.in_flight.get(&later).is_none_or(|sent| sent.purpose.is_none());
-                    if is_inherited && !self.replace(chain, head, later, Some(tip)).await? {
-                        return Ok(());
-                    }
-                }
-            }
-            return self.replace(chain, head, first, Some(tip)).await.map(drop);
+            return self.replace(chain, head, first, Some(tip)).await;
         }
         let Some(sent) = self.in_flight.get_mut(&first) else { return Ok(()) };
         if now.saturating_duration_since(sent.last_sent) >= RESUBMIT_AFTER {
@@ -366,14 +357,13 @@ impl<P> Transactions<P> {
     }
 
     /// Replaces a pending transaction with one that offers more. `market_tip` is given if it must outbid others.
-    /// Returns whether the node has accepted the replacement.
     async fn replace(
         &mut self,
         chain: &Chain,
         head: &ChainHead,
         nonce: u64,
         market_tip: Option<u128>,
-    ) -> Result<bool, GatewayError> {
+    ) -> Result<(), GatewayError> {
         let to = TxKind::Call(self.account());
         let transfer = pervade_client::Call { to, value: U256::ZERO, input: Bytes::new(), gas_limit: TRANSFER_GAS };
         // If an earlier process sent this nonce, its fees are unknown and its work is rediscovered from the chain.
@@ -388,17 +378,15 @@ impl<P> Transactions<P> {
         if pending.is_none() || previous.max_fee_per_gas < base_fee(head) {
             replacement = replacement.or_else(|| price(&transfer));
         }
-        let Some((call, fees)) = replacement else { return Ok(false) };
+        let Some((call, fees)) = replacement else { return Ok(()) };
         let signed = self.account.sign(&call, nonce, fees).map_err(signing_error)?;
         let is_own = pending.is_some();
-        let rejection = resubmit(chain, &signed).await?;
-        let is_accepted = rejection.is_none();
-        match rejection {
+        match resubmit(chain, &signed).await? {
             // Keep the offer, so that the next one is higher.
             Some(error) if !is_own || is_underpriced(&error) => {}
             Some(error) => {
                 self.prices.learn(&error);
-                return Ok(false);
+                return Ok(());
             }
             None => {}
         }
@@ -407,7 +395,7 @@ impl<P> Transactions<P> {
             sent.purpose
         });
         self.in_flight.insert(nonce, PendingTransaction { purpose, call, fees, signed, last_sent: Instant::now() });
-        Ok(is_accepted)
+        Ok(())
     }
 }
 

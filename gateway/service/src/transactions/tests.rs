@@ -81,14 +81,3 @@ async fn outbids_others_only_if_blocks_pass_the_transaction_over() {
         assert_eq!(offers(&transactions), [first, (1_000_000, 40, 0)]);
     }
 }
-
-#[tokio::test]
-async fn cancels_the_transactions_of_an_earlier_process_together() {
-    let (chain, mut transactions) = pending(u64::MAX).await;
-    transactions.in_flight.clear();
-    transactions.send(&chain, &head(0, 10), Call::things(Bytes::new(), Some(50_000)), ()).await.unwrap();
-    transactions.stall = Some(Stall { since: Instant::now().checked_sub(REPLACE_AFTER).unwrap(), block: 0 });
-    transactions.advance(&chain, &head(REPLACE_AFTER_BLOCKS, 10), 0).await.unwrap();
-    let gas = Vec::from_iter(offers(&transactions).into_iter().map(|(gas, ..)| gas));
-    assert_eq!(gas, [TRANSFER_GAS, TRANSFER_GAS, 50_000]);
-}

@@ -9,6 +9,9 @@
 //!   +1  bits 0-63 the number of batches, 64-127 the block that contains the last one
 //! ```
 //!
+//! The signed batches of one sender for one owner form a queue, which has the ID `keccak256(abi.encode(owner, sender))`
+//! and only the first of these slots. If a batch fails or is canceled, those behind it therefore cannot overtake it.
+//!
 //! A call from the zero address, which cannot send transactions, is a dry run. It lets a gateway estimate the gas of a
 //! batch before its parent is on chain and before it has the confirmations.
 use super::{
@@ -29,6 +32,7 @@ use crate::{
     slots::{Field, offset, word},
 };
 use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     BatchConfirmation,
@@ -52,6 +56,9 @@ pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &m
     if batch.is_signed() {
         if !call.confirmations.is_empty() {
             return Err(invalid(BatchFault::MalformedConfirmations));
+        }
+        if !extend_queue(frame, &batch, &call.batch)? {
+            return Ok(U256::ZERO);
         }
         let accepted = publish_entries(frame, &batch, &mut refunds, inbox)?;
         return refunds.pay(frame).map(|()| accepted);
@@ -81,6 +88,21 @@ pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &m
     frame.emit(THINGS_ADDRESS, &event)?;
     refunds.pay(frame)?;
     Ok(accepted)
+}
+
+/// Makes a signed batch the head of its queue. Returns `false` if it names a parent that is not the head.
+fn extend_queue(frame: &mut Frame<'_>, batch: &Batch, encoded: &[u8]) -> Result<bool> {
+    let gateway = frame.call().caller;
+    let queue = frame.keccak(&(batch.stream.owner, gateway).abi_encode())?;
+    let head = frame.keccak(encoded)?;
+    let slot = frame.mapping(STREAMS, queue)?;
+    if !batch.parent.is_zero() && frame.load(THINGS_ADDRESS, slot)? != word(batch.parent) {
+        let event = IThings::BatchStale { stream: queue, gateway, batchHash: head, parent: batch.parent };
+        frame.emit(THINGS_ADDRESS, &event)?;
+        return Ok(false);
+    }
+    frame.store(THINGS_ADDRESS, slot, word(head))?;
+    Ok(true)
 }
 
 /// Publishes or rejects each entry, and returns the bitmap of the accepted ones.

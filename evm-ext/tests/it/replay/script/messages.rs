@@ -54,7 +54,11 @@ fn signed_messages(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry
         let messages = [numbered(chain, 5), numbered(chain, 3), opaque, sized(0), sized(1_025)];
         let batch = Batch::of_signed(messages.map(|message| Entry::of_signed(Device::Thing(thing), message)).to_vec());
         chain.send(OTHER, ingest(chain, &batch, &GATEWAYS)).gives("BatchFault.MalformedConfirmations");
+        let next = Batch::of_signed(vec![Entry::of_signed(Device::Thing(thing), numbered(chain, 7))]);
+        let next = next.following(Address::ZERO, keccak256(batch.encode()));
+        chain.send(OTHER, ingest(chain, &next, &[])).gives("BatchStale");
         chain.send(OTHER, ingest(chain, &batch, &[])).gives("MessagesSigned");
+        chain.send(OTHER, ingest(chain, &next, &[])).gives("MessagesSigned");
         chain.send(OTHER, isPublishedCall { thing, sequence: 255 });
         chain.send(OTHER, fingerprintsOfCall { things: vec![thing, thing, word(1)], sequences: vec![128, 129, 0] });
         let property = keccak256("urn:t");

@@ -8,7 +8,7 @@ use crate::{
         limits::*,
     },
 };
-use alloy_primitives::{Address, B256, Bytes, FixedBytes};
+use alloy_primitives::{Address, B256, Bytes, FixedBytes, keccak256};
 use alloy_sol_types::SolValue;
 use pervade_bindings::Tenant;
 use pervade_contracts::{IThings, Rules, batch::Batch, limits::TRANSACTION_GAS_MAX};
@@ -28,6 +28,8 @@ struct Site {
     pool: VecDeque<Submission>,
     /// The sequence numbers on chain, in order.
     chain: Vec<u64>,
+    /// The hash of the last batch on chain.
+    head: B256,
     dropped: usize,
 }
 
@@ -43,7 +45,8 @@ impl Site {
         input.capacity.transactions = 1;
         input.capacity.gas_max = TRANSACTION_GAS_MAX;
         let publisher = open(&mut store, 1);
-        let mut site = Self { store, publisher, input, pool: VecDeque::new(), chain: Vec::new(), dropped: 0 };
+        let pool = VecDeque::new();
+        let mut site = Self { store, publisher, input, pool, chain: Vec::new(), head: B256::ZERO, dropped: 0 };
         sequences.into_iter().for_each(|sequence| site.put(0, sequence, 1));
         site
     }
@@ -97,7 +100,12 @@ impl Site {
         let Some(batch) = self.pool.pop_front() else { return };
         self.input.finished.push(batch.id);
         let Some(code) = code else { return };
-        for (entry, index) in Batch::decode(&batch.encoded).unwrap().entries.into_iter().zip(0..) {
+        let Batch { parent, entries, .. } = Batch::decode(&batch.encoded).unwrap();
+        if !parent.is_zero() && parent != self.head {
+            return;
+        }
+        self.head = keccak256(&batch.encoded);
+        for (entry, index) in entries.into_iter().zip(0..) {
             let thing = entry.device.thing();
             let sequence = entry.signed.unwrap().sequence;
             let rejection = Some(IThings::MessageRejected { thing, sequence, index, code, reason: Bytes::new() });
@@ -111,7 +119,7 @@ impl Site {
 }
 
 #[test]
-fn publishes_once_and_in_order_despite_copies_forgeries_refusals_lost_logs_and_crashes() {
+fn publishes_once_and_in_order_despite_copies_forgeries_refusals_failures_lost_logs_and_crashes() {
     for seed in super::seeds() {
         let mut site = Site::with([]);
         let mut random = StdRng::seed_from_u64(seed);
@@ -127,8 +135,9 @@ fn publishes_once_and_in_order_despite_copies_forgeries_refusals_lost_logs_and_c
                 14..=16 => drop(site.step(Some(Refusal::TooExpensive(None)))),
                 17 => (0..PIPELINE_MAX).for_each(|_| site.mine(None)),
                 18 => site.input.outcomes.clear(),
-                19 => {
-                    (0..PIPELINE_MAX).for_each(|_| site.mine(Some(0)));
+                19 => site.mine(None),
+                20 => {
+                    (0..PIPELINE_MAX).for_each(|index| site.mine((index > 0 || random.random()).then_some(0)));
                     site.publisher = open(&mut site.store, site.input.now_ms);
                 }
                 _ => {
@@ -153,6 +162,19 @@ fn later_messages_do_not_overtake_those_of_a_failed_transaction() {
     site.mine(None);
     site.put(0, 4, 1);
     assert_eq!([site.send_after(0), site.send_after(TAKEOVER_MS)], [vec![], vec![9, 3, 4]]);
+}
+
+#[test]
+fn pending_batch_does_not_overtake_one_that_is_canceled() {
+    let mut site = Site::with([1]);
+    site.send_after(0);
+    site.put(0, 2, 1);
+    assert_eq!(site.send_after(0), [2]);
+    site.mine(None);
+    site.mine(Some(0));
+    assert_eq!([site.send_after(0), site.send_after(TAKEOVER_MS)], [vec![], vec![1, 2]]);
+    site.mine(Some(0));
+    assert_eq!(site.chain, [1, 2]);
 }
 
 #[test]

@@ -3,7 +3,7 @@ use crate::{
     GatewayError,
     funds::FundsMonitor,
     limits::{IN_FLIGHT_MAX, IN_FLIGHT_REQUESTS_MAX},
-    publisher::{Capacity, Hold, Publisher, Refusal, Submission},
+    publisher::{Capacity, Hold, Publisher, Refusal, Submission, encode_signed},
     session::{
         SessionContext,
         sender::{TransactionLabel, TransactionPurpose, TransactionSender},
@@ -77,10 +77,15 @@ pub(super) async fn submit(
     }))
 }
 
-/// Estimates a batch. From the zero address, `ingest` checks neither the parent nor the confirmations.
+/// Estimates a batch whose parent may not be on chain yet. From the zero address, `ingest` checks neither the parent nor
+/// the confirmations of a stream's batch. A signed batch needs no parent.
 async fn estimate(context: &SessionContext, submission: &Submission) -> Result<Result<u64, Refusal>, GatewayError> {
     let from = if submission.id.is_signed() || submission.is_private { context.own } else { Address::ZERO };
-    match context.chain.estimate_gas(from, THINGS_ADDRESS, &calldata(submission, Bytes::new())).await {
+    let input = match submission.id.is_signed() {
+        true => ingest(encode_signed(submission, B256::ZERO), Bytes::new()),
+        false => calldata(submission, Bytes::new()),
+    };
+    match context.chain.estimate_gas(from, THINGS_ADDRESS, &input).await {
         Ok(gas) if gas <= GAS_MAX => Ok(Ok(gas)),
         Ok(gas) => Ok(Err(Refusal::Unexecutable(format!("it needs {gas} gas, and the limit is {GAS_MAX}")))),
         Err(GatewayError::Rpc { code, message, .. }) => {
@@ -115,5 +120,9 @@ fn calldata(submission: &Submission, confirmations: Bytes) -> Bytes {
     if submission.is_private {
         return submission.encoded.clone();
     }
-    IThings::ingestCall { batch: submission.encoded.clone(), confirmations }.abi_encode().into()
+    ingest(submission.encoded.clone(), confirmations)
+}
+
+fn ingest(batch: Bytes, confirmations: Bytes) -> Bytes {
+    IThings::ingestCall { batch, confirmations }.abi_encode().into()
 }

@@ -85,6 +85,23 @@ fn anyone_publishes_each_signed_entry_once_with_the_logs_of_publish_batch() {
 }
 
 #[test]
+fn signed_batch_cannot_overtake_its_parent() {
+    let mut site = Site::new(1, TrustLevel::Device, 1).with_keys(1);
+    let first = site.signed_batch(&[site.signed(0, 1, WARM)]).following(OWNER, B256::ZERO);
+    let second = site.signed_batch(&[site.signed(0, 2, WARM)]).following(OWNER, keccak256(first.encode()));
+    assert_eq!(send(&mut site.harness, gateway(0), &confirmed(&second, &[])), Ok(bits(0)));
+    assert_eq!((site.events::<IThings::BatchStale>().len(), site.harness.logs.len()), (1, 1));
+
+    assert_eq!(send(&mut site.harness, gateway(0), &confirmed(&first, &[])), Ok(bits(1)));
+    // Another sender, another owner and the stream of the same owner and gateway each have a head of their own.
+    let other = site.signed_batch(&[site.signed(0, 3, WARM)]);
+    send(&mut site.harness, OTHER, &confirmed(&other.clone().following(OWNER, B256::ZERO), &[])).unwrap();
+    send(&mut site.harness, gateway(0), &confirmed(&other.following(OTHER, B256::ZERO), &[])).unwrap();
+    assert_eq!(site.head().head, B256::ZERO);
+    assert_eq!(send(&mut site.harness, gateway(0), &confirmed(&second, &[])), Ok(bits(1)));
+}
+
+#[test]
 fn an_empty_signature_does_not_make_an_entry_attested() {
     let mut site = Site::new(1, TrustLevel::Gateway, 2).with_keys(1);
     let bare = [0, 1].map(|device| (device, Message { signature: Bytes::new(), ..site.signed(device, 1, WARM).1 }));
