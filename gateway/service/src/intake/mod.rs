@@ -312,6 +312,9 @@ impl Intake {
             self.redeliveries.load(&read(&self.to.journal, move |transaction| transaction.receipts(id)).await);
         }
         let Decision { mut verdict, receipt, repetition } = self.redeliveries.decide(&delivered);
+        // A quorum takes equal payloads for one message. It would never confirm a marked copy of one that it has published.
+        let is_journaled_payload =
+            verdict == DeliveryStatus::Uncertain && self.redeliveries.has_journaled(delivered.digest);
         let mut latest = repetition.map(|repetition| LatestValue { topic, digest: delivered.digest, repetition });
         if let Some(latest) = latest.take_if(|_| self.feed.private.is_some()) {
             verdict = self.latest.replace(latest);
@@ -330,7 +333,7 @@ impl Intake {
         let is_unique = is_compared && (is_uplink(&message) || own_ms.is_some());
         let is_quorum = is_compared && self.feed.needs_quorum.load(Ordering::Relaxed);
         let is_repeat = match is_quorum {
-            true => !self.repeats.insert(delivered.digest),
+            true => !self.repeats.insert(delivered.digest) || is_journaled_payload,
             false => self.repeats.is_repeat(&self.feed, delivered.digest, &message.body, &converted),
         };
         let is_same_measurement = is_unique || is_retained || self.feed.drops_repeats;

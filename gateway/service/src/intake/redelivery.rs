@@ -175,6 +175,12 @@ impl Redeliveries {
         }
     }
 
+    /// Returns whether the loaded receipts show that a message with this digest has been journaled.
+    pub(super) fn has_journaled(&self, digest: u64) -> bool {
+        let history = self.connection.as_ref().and_then(|connection| connection.history.as_ref());
+        history.is_some_and(|history| history.digests.contains(&digest))
+    }
+
     /// Decides on the next message of the current connection.
     pub(super) fn decide(&mut self, message: &Delivered) -> Decision {
         let state = &mut self.state;

@@ -53,6 +53,25 @@ async fn quorum_refuses_a_repeated_payload_without_an_id_counter_or_timestamp() 
 }
 
 #[tokio::test]
+async fn quorum_drops_a_redelivery_without_an_id_after_a_restart() {
+    for (needs_quorum, expected) in [(true, "a b c"), (false, "a b b? c")] {
+        let journal = Journal::in_memory();
+        let mut window = AckWindow::new();
+        for (is_redelivered, bodies) in [(false, ["a", "b"]), (true, ["b", "c"])] {
+            let feed = Feed { has_peers: true.into(), needs_quorum: needs_quorum.into(), ..Feed::default() };
+            let mut intake = intake_of(&journal, Feed { accepts_unsigned: true.into(), ..feed }).await;
+            let connection = ConnectionId { is_resumed: is_redelivered, ..ConnectionId::default() };
+            let identity = Identity { connection, id: MessageId::Queued { id: None, position: None }, is_redelivered };
+            for body in bodies {
+                intake.receive(InboundMessage { identity, ..window.put(body.into(), None) }).await;
+                assert!(window.settled().await.accepted);
+            }
+        }
+        assert_eq!(payloads(&journal).await, expected);
+    }
+}
+
+#[tokio::test]
 async fn timestamp_identifies_the_backlog_of_a_lost_journal_however_late_it_arrives() {
     for is_resumed in [true, false] {
         let journal = Journal::in_memory();
