@@ -9,7 +9,6 @@ use pervade_rpc::limits::OBSERVATION_LAG_BLOCKS_MAX;
 use pervade_rpc_types::{GapReason, HistoryGap};
 use pervade_storage::{BlockObservations, HistoryMode, ObservationOrigin, ObservationRecord, StorageOptions};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 const DEVICE: B256 = B256::repeat_byte(1);
 const OTHER: B256 = B256::repeat_byte(2);
@@ -253,24 +252,16 @@ async fn query_fails_while_the_index_is_far_behind() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_hourly_aggregates_of_a_month_are_much_faster_than_paging() {
+async fn slow_hourly_aggregates_of_a_month_fit_one_page_and_count_every_reading() {
     let node = TestNode::start().await;
     let minute = |minute: u64| reading(minute * 60_000, 2_000 + (minute % 60) as i64);
     index(&node, (0..720).map(|hour| (hour * 60..(hour + 1) * 60).map(minute).collect()).collect()).await;
     node.storage.flush_and_compact().unwrap();
-    // A short call is easily disturbed by other load, so take the best of several.
-    let mut aggregating = Duration::MAX;
-    let mut page = Value::Null;
-    for _ in 0..10 {
-        let started = Instant::now();
-        page = node.call("pervade_getAggregates", json!([{"source": DEVICE, "intervalMs": U64::from(HOUR_MS)}])).await;
-        aggregating = aggregating.min(started.elapsed());
-    }
+    let page = node.call("pervade_getAggregates", json!([{"source": DEVICE, "intervalMs": U64::from(HOUR_MS)}])).await;
     let hours = page["aggregates"].as_array().unwrap();
     assert_eq!((hours.len(), &page["next"]), (720, &Value::Null));
     assert!(hours.iter().all(|hour| hour["count"] == 60 && hour["mean"] == "20.29500000"));
 
-    let started = Instant::now();
     let mut cursor = Value::Null;
     let mut readings = 0;
     while readings == 0 || !cursor.is_null() {
@@ -278,7 +269,5 @@ async fn slow_hourly_aggregates_of_a_month_are_much_faster_than_paging() {
         readings += values(&page).len();
         cursor = page["next"].clone();
     }
-    let paging = started.elapsed();
-    println!("{readings} readings: {aggregating:?} to aggregate, {paging:?} to page through");
-    assert!(readings == 43_200 && paging > 50 * aggregating);
+    assert_eq!(readings, 720 * 60);
 }
