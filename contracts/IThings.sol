@@ -467,8 +467,9 @@ interface IThings is IPrecompile {
     /// A stream comprises the things that have the same owner, gateways and minimum trust level (Gateway or Quorum). Each batch names
     /// the previous one as its parent. A batch whose parent is not the stream's head only emits BatchStale.
     /// A batch of signed messages has no stream and no confirmations. Any account can send it, as a compact form of publishBatch.
-    /// Unless its parent is zero, that must be the last signed batch of the same sender and owner.
-    /// @dev A call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent nor the quorum.
+    /// Unless its parent is zero, that must be the last signed batch of the same sender and owner. That owner only names a queue.
+    /// @dev For unsigned messages, a call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent
+    /// nor the quorum. Estimate a signed batch from its sender, with a parent of zero.
     /// @param batch The encoded batch, as specified in docs/specification/things.md.
     /// @param confirmations The concatenated 65-byte signatures of other gateways over BatchConfirmation(bytes32 batchHash). If the
     /// minimum trust level is Quorum, they and the caller must be more than two thirds of the gateways.
