@@ -8,6 +8,7 @@ mod cbor;
 mod clients;
 mod cluster;
 mod database;
+mod explain;
 mod harness;
 mod history;
 mod http2;

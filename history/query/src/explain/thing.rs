@@ -6,7 +6,11 @@ use super::{
 };
 use crate::{HistoryError, observations::recent, private::latest_state, things::find_thing};
 use alloy_primitives::B256;
-use pervade_contracts::{IThings::MessageRejected, batch::Stream, explain_revert};
+use pervade_contracts::{
+    IThings::{MessageRejected, Published},
+    batch::Stream,
+    explain_revert,
+};
 use pervade_evm_ext::mapping;
 use pervade_private_store::Definition;
 use pervade_rpc_types::{GapReason, KeyType, RegisteredThing, StageProblem, TrustLevel};
@@ -120,7 +124,9 @@ impl Device {
 
         let mut failure = reports.uncommitted(self).or_else(|| self.turned_away(path));
         if failure.is_none() && !path.has_failed() {
-            failure = self.rejection(path)?.or_else(|| self.lack_of_readings().filter(|_| needs_readings));
+            let accepted = self.accepted_without_reading(path)?;
+            let lack = self.lack_of_readings(accepted).filter(|_| needs_readings);
+            failure = self.rejection(path, accepted)?.or(lack);
         }
         let block = self.readings.iter().flatten().next().map(|last| format!(", the newest in block {}", last.block));
         let (count, counted) = match &self.readings {
@@ -143,25 +149,41 @@ impl Device {
         not_enrolled(status.waiting.iter().find(|id| !rule.devices.contains(*id))?)
     }
 
-    /// Returns the chain's reason for rejecting a message after the newest reading.
-    fn rejection(&self, path: &mut PathBuilder<'_>) -> Result<Option<StageProblem>, HistoryError> {
+    /// Returns the block of the newest signed message that the chain has accepted, if the thing has no readings at all.
+    fn accepted_without_reading(&self, path: &PathBuilder<'_>) -> Result<Option<u64>, HistoryError> {
+        if self.thing.private || !self.readings.as_ref().is_some_and(Vec::is_empty) {
+            return Ok(None);
+        }
+        Ok(newest::<Published>(path.stores, &[&[self.thing.thing]], 1)?.pop().map(|(block, _)| block))
+    }
+
+    /// Returns the chain's reason for rejecting a message after the newest reading, and after the block `accepted`.
+    fn rejection(
+        &self,
+        path: &mut PathBuilder<'_>,
+        accepted: Option<u64>,
+    ) -> Result<Option<StageProblem>, HistoryError> {
         let last = self.readings.iter().flatten().next().map(|last| last.block);
         let rejected = newest::<MessageRejected>(path.stores, &[&[self.thing.thing]], 1)?.pop();
         let Some((block, event)) = rejected.filter(|(block, _)| Some(*block) > last) else { return Ok(None) };
         let reason = explain_revert(&event.reason).unwrap_or_else(|| event.reason.to_string());
         let reason = format!("the chain rejected a message in block {block}: {reason}");
-        if event.code == REPLAYED || self.readings.is_none() {
+        if event.code == REPLAYED || self.readings.is_none() || Some(block) < accepted {
             path.note(reason);
             return Ok(None);
         }
         Ok(problem(reason, "check the device's key, clock and mapping; `pervade thing watch` shows each rejection"))
     }
 
-    fn lack_of_readings(&self) -> Option<StageProblem> {
+    fn lack_of_readings(&self, accepted: Option<u64>) -> Option<StageProblem> {
         let is_empty = self.readings.as_ref().map_or(self.thing.private && self.batches == 0, Vec::is_empty);
-        let found = match self.gap {
-            Some(gap) => problem(format!("the readings are {}", gap.describe()), "see `pervade private status`"),
-            None => {
+        let found = match (self.gap, accepted) {
+            (Some(gap), _) => problem(format!("the readings are {}", gap.describe()), "see `pervade private status`"),
+            (None, Some(block)) => problem(
+                format!("the signed message in block {block} was accepted, but names no mapping that yields a reading"),
+                "make the device sign with the ID of its mapping; try a payload with `pervade mapping run --explain`",
+            ),
+            (None, None) => {
                 problem("no reading is on chain yet", "wait for the next batch; if none comes, see `pervade status`")
             }
         };
