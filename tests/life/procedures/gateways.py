@@ -47,6 +47,11 @@ def rotate_gateway_key(consortium):
 def replace_gateway(consortium):
     """Hands both meters over to another machine, while they report."""
     site = consortium.site
+    if consortium.supplier.second_node:
+        # A gateway stays with the node that it has moved to, but a handover needs all of them on the command's node.
+        site.restart_gateways()
+        for gateway in site.gateways():
+            gateway.await_contact()
     old = site.gateway
     site.gateway = Gateway(site)
     site.gateway.await_contact()
