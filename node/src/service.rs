@@ -179,11 +179,13 @@ impl Node {
         let rpc_closed = Shutdown::default();
         let (blocks, requests) = mpsc::channel(1);
         let dev = match &role {
-            Role::Producer { travel, .. } => {
+            Role::Producer { travel, pacing, .. } => {
                 let travel = travel.clone();
                 let storage = storage.clone();
                 let shutdown = shutdown.clone();
-                let controls = Controls { travel, storage, blocks, shutdown, rpc_closed: rpc_closed.clone() };
+                let rpc_closed = rpc_closed.clone();
+                let has_block_interval = !pacing.block_period.is_zero();
+                let controls = Controls { travel, storage, blocks, has_block_interval, shutdown, rpc_closed };
                 Some(Arc::new(controls) as Arc<dyn DevControl>)
             }
             Role::Member { .. } | Role::ReadOnly => None,

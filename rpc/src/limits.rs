@@ -106,7 +106,7 @@ pub const SIMULATED_OUTPUT_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub const POOL_CONTENT_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The maximum number of accounts in the state overrides of a call, and of slots per account.
 pub const OVERRIDES_MAX: usize = 4_096;
-/// The default timeout of `eth_sendRawTransactionSync`.
+/// The default timeout of `eth_sendRawTransactionSync`, and the time that `eth_sendTransaction` waits for a block.
 pub const SYNC_TIME_DEFAULT: Duration = Duration::from_secs(20);
 /// The maximum timeout of `eth_sendRawTransactionSync`.
 pub const SYNC_TIME_MAX: Duration = Duration::from_secs(60);

@@ -28,6 +28,8 @@ pub trait DevControl: Send + Sync {
     fn set_next_timestamp(&self, timestamp: u64) -> Result<(), String>;
     /// Returns the Unix time that a client has set for the next block, if any.
     fn next_timestamp(&self) -> Option<u64>;
+    /// Returns whether blocks come at a fixed interval, and not as transactions arrive.
+    fn has_block_interval(&self) -> bool;
     /// Produces blocks that are `interval` seconds apart. No other block comes between them.
     fn mine(&self, blocks: u64, interval: u64) -> CommandFuture<'_, ()>;
     /// Saves the node's data and clock, and returns the snapshot's ID.

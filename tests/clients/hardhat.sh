@@ -34,6 +34,18 @@ travels() (
 binary=${2:-}
 [ -z "$binary" ] || step 'moves the time and restores snapshots with the network helpers' travels
 
+# A node that waited for the block would answer after 20 s.
+collects() (
+  . ../driver.sh
+  PERVADE_DEV_PERIOD=1h start "$binary"
+  local account=0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266
+  local request='{"jsonrpc":"2.0","id":1,"method":"eth_sendTransaction","params":[{"from":"'$account'","to":"'$account'"}]}'
+  for _ in 1 2; do
+    curl --silent --max-time 19 --header 'content-type: application/json' --data "$request" "$http" | grep '"result"' || exit 1
+  done
+)
+[ -z "$binary" ] || step 'does not wait for a block if blocks have an interval' collects
+
 solidity_tests() {
   local library=../../../contracts
   rm -rf solidity/{contracts,pervade,test} && mkdir -p solidity/{contracts,pervade/examples}

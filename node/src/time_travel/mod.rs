@@ -85,6 +85,8 @@ pub(crate) struct Controls {
     pub(crate) travel: Arc<TimeTravel>,
     pub(crate) storage: Storage,
     pub(crate) blocks: mpsc::Sender<BlockRequest>,
+    /// Whether `--dev.period` is set.
+    pub(crate) has_block_interval: bool,
     pub(crate) shutdown: Shutdown,
     /// The signal that the RPC servers accept no further requests.
     pub(crate) rpc_closed: Shutdown,
@@ -132,6 +134,10 @@ impl DevControl for Controls {
 
     fn next_timestamp(&self) -> Option<u64> {
         *self.travel.next_timestamp.lock()
+    }
+
+    fn has_block_interval(&self) -> bool {
+        self.has_block_interval
     }
 
     fn mine(&self, blocks: u64, interval_s: u64) -> CommandFuture<'_, ()> {

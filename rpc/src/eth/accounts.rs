@@ -1,7 +1,7 @@
 //! The methods that sign with the node's own accounts.
 //!
 //! Only a development network has such accounts, and their keys are public. Other nodes hold no account keys.
-use super::{fill, submit::submit};
+use super::{fill, receipts::wait_for_receipt, submit::submit};
 use crate::{
     RpcError,
     api::{Api, Cost, Json, Module, asynchronous, json, light},
@@ -10,14 +10,14 @@ use crate::{
 };
 use alloy_consensus::SignableTransaction;
 use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{Address, Bytes};
+use alloy_primitives::{Address, B256, Bytes};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use jsonrpsee::server::RegisterMethodError;
 use pervade_evm_ext::CallRequest;
 use pervade_storage::Transaction;
 use std::sync::Arc;
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::Instant};
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "eth_accounts", 0, |api, _| {
@@ -29,9 +29,13 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let nonce_lock = nonce_lock.clone();
         async move {
             let request = complete(&api, Arguments::new(&params, 1)?, Caller::from_extensions(&extensions)).await?;
-            let _guard = nonce_lock.lock().await;
+            let guard = nonce_lock.lock().await;
             let signed = sign(&api, &request)?;
-            json(&submit(&api, signed.encoded_2718().into()).await?)
+            let hash = submit(&api, signed.encoded_2718().into()).await?;
+            drop(guard);
+
+            wait_for_block(&api, &hash).await?;
+            json(&hash)
         }
     })?;
     asynchronous(module, "eth_signTransaction", 1, Cost::Heavy, |params, api, extensions| async move {
@@ -44,6 +48,25 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "personal_sign", 3, |api, arguments| {
         sign_message(api, arguments.required::<Fixed<20>>(1)?.into(), &arguments.required::<Data>(0)?.0)
     })
+}
+
+/// Waits until a transaction is in a block, as Hardhat's network does when it mines automatically.
+///
+/// Hardhat's tests rely on that, and call a contract without waiting for its deployment. The estimate for an address
+/// without code would succeed, with too little gas. There is no wait if the transaction cannot be in the next block, or
+/// if the user has chosen a block interval.
+async fn wait_for_block(api: &Api, hash: &B256) -> Result<(), RpcError> {
+    if api.context.dev.as_ref().is_some_and(|dev| dev.has_block_interval()) {
+        return Ok(());
+    }
+
+    // A transaction leaves the pool after its block is stored, and before the block is announced.
+    let heads = api.context.heads.subscribe();
+    if api.pool().is_includable(hash) {
+        // The transaction stays in the pool after a timeout, so the client still needs its hash.
+        wait_for_receipt(api, hash, heads, Instant::now() + api.limits.sync_time_default).await?;
+    }
+    Ok(())
 }
 
 fn signer(api: &Api, address: Address) -> Result<&PrivateKeySigner, RpcError> {

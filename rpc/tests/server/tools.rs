@@ -1,6 +1,6 @@
 //! Tests the methods that development tools need: filled and raw transactions, discovery and node-managed accounts.
 
-use super::harness::{CHAIN_ID, RECEIVER, TestNode, config, signer};
+use super::harness::{CHAIN_ID, RECEIVER, TestNode, config, limited, signer};
 use alloy_consensus::{Transaction as _, transaction::SignerRecoverable};
 use alloy_eips::Decodable2718;
 use alloy_primitives::{B256, Bytes, U256};
@@ -80,16 +80,43 @@ async fn fills_missing_transaction_fields() {
     assert_eq!((code, message.as_str()), (-32000, "contract creation without any data provided"));
 }
 
+/// Starts a node that signs for the test account, and waits for a block for at most `wait`.
+async fn start_signing(wait: Duration) -> TestNode {
+    let config = limited(|limits| limits.sync_time_default = wait);
+    TestNode::start_with(config, |context| context.accounts = vec![signer()]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_the_node_signs_returns_with_its_block() {
+    let node = start_signing(Duration::from_secs(3_600)).await;
+    let from = node.signer.address();
+    let queued = json!([{"from": from, "to": RECEIVER, "nonce": "0x9"}]);
+    node.call("eth_sendTransaction", queued).await;
+
+    // Concurrent calls wait for the same block, and not for each other.
+    let send_and_count = || async {
+        node.call("eth_sendTransaction", json!([{"from": from, "to": RECEIVER}])).await;
+        assert_eq!(node.call("eth_getTransactionCount", json!([from, "latest"])).await, json!("0x2"));
+    };
+    let mine = async {
+        while node.heads.receiver_count() < 2 {
+            tokio::task::yield_now().await;
+        }
+        node.mine();
+    };
+    tokio::join!(send_and_count(), send_and_count(), mine);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_development_node_signs() {
     let node = TestNode::start().await;
     let transfer = json!([{"from": node.signer.address(), "to": RECEIVER, "value": "0x5"}]);
     assert_eq!(node.call("eth_accounts", json!([])).await, json!([]));
     assert_eq!(node.error("eth_sendTransaction", transfer.clone()).await, (-32000, "unknown account".into()));
-    let node = TestNode::start_with(config(), |context| context.accounts = vec![signer()]).await;
+    let node = start_signing(Duration::ZERO).await;
     let from = node.signer.address();
     assert_eq!(node.call("eth_accounts", json!([])).await, json!([from]));
-    // Concurrent calls must get distinct nonces.
+    // Concurrent calls must get distinct nonces. Each returns its hash although no block comes in time.
     let send = || node.call("eth_sendTransaction", transfer.clone());
     tokio::join!(send(), send(), send());
     assert_eq!(node.mine().receipts.len(), 3);

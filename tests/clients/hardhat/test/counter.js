@@ -11,3 +11,13 @@ test('deploys, counts and finds the event', async () => {
   const [event] = await counter.queryFilter(counter.filters.Counted());
   assert.equal(event.args.count, 3n);
 });
+
+// Hardhat's network mines each transaction before it returns the hash, so tests do not wait for receipts.
+test('sees each transaction without waiting for it', async () => {
+  const { ethers } = await network.create('pervade');
+  const counter = await ethers.deployContract('Counter', [0n]);
+  for (let count = 1n; count <= 20n; count++) {
+    await counter.add(1n);
+    assert.equal(await counter.count(), count);
+  }
+});
