@@ -234,7 +234,9 @@ impl Handover<'_> {
         let contacts = self.contacts().await?;
         let status = |gateway: &Address| {
             let found = contacts.iter().find(|contact| contact.status.account == *gateway);
-            let unknown = || format!("{gateway} does not report to this node. Start it with this node first in --rpc");
+            // A gateway that has moved to another node does not return by itself.
+            let advice = "Start or restart it with this node first in --rpc";
+            let unknown = || format!("{gateway} does not report to this node. {advice}");
             found.map(|contact| contact.status.clone()).ok_or_else(|| refusal(unknown()))
         };
         gateways.iter().map(status).collect()
