@@ -468,14 +468,14 @@ interface IThings is IPrecompile {
     /// the previous one as its parent. A batch whose parent is not the stream's head only emits BatchStale.
     /// A batch of signed messages has no stream and no confirmations. Any account can send it, as a compact form of publishBatch.
     /// Unless its parent is zero, that must be the last signed batch of the same sender and owner. That owner only names a queue.
-    /// @dev For unsigned messages, a call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent
-    /// nor the quorum. Estimate a signed batch from its sender, with a parent of zero.
+    /// @dev A call from the zero address is a dry run for gas estimates. It checks neither the caller, the parent nor the quorum.
     /// @param batch The encoded batch, as specified in docs/specification/things.md.
     /// @param confirmations The concatenated 65-byte signatures of other gateways over BatchConfirmation(bytes32 batchHash). If the
     /// minimum trust level is Quorum, they and the caller must be more than two thirds of the gateways.
     /// @return accepted A bitmap in which bit i is set if entry i was published.
     function ingest(bytes calldata batch, bytes calldata confirmations) external returns (uint256 accepted);
     /// @param stream keccak256(abi.encode(owner, gateways, minimum == Quorum)) for the things and fleets with these settings.
+    /// For a queue of signed batches, it is keccak256(abi.encode(owner, sender)), and only the head is set.
     /// @return head The keccak256 hash of the stream's last batch, or zero if it has none.
     /// @return position The number of its batches.
     /// @return blockNumber The block that contains the last batch.

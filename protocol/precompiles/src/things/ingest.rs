@@ -53,18 +53,22 @@ pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &m
         calldata_gas(frame, &call.batch).saturating_add(calldata_gas(frame, &call.confirmations)),
     );
     let batch = decode(frame, &call.batch)?;
+    let gateway = frame.call().caller;
+    let is_dry_run = gateway.is_zero();
     if batch.is_signed() {
         if !call.confirmations.is_empty() {
             return Err(invalid(BatchFault::MalformedConfirmations));
         }
-        if !extend_queue(frame, &batch, &call.batch)? {
+        if !extend_queue(frame, &batch, &call.batch, is_dry_run)? {
             return Ok(U256::ZERO);
         }
         let accepted = publish_entries(frame, &batch, &mut refunds, inbox)?;
+        if is_dry_run {
+            // No owner gives the zero address an allowance, so the payments would be missing from the estimate.
+            frame.charge(frame.rules().gas.refund_payment.saturating_mul(refunds.payers()))?;
+        }
         return refunds.pay(frame).map(|()| accepted);
     }
-    let gateway = frame.call().caller;
-    let is_dry_run = frame.call().caller.is_zero();
     if !is_dry_run && !batch.stream.gateways.contains(&gateway) {
         return Err(not_authorized(gateway));
     }
@@ -90,13 +94,14 @@ pub(super) fn ingest(frame: &mut Frame<'_>, call: IThings::ingestCall, inbox: &m
     Ok(accepted)
 }
 
-/// Makes a signed batch the head of its queue. Returns `false` if it names a parent that is not the head.
-fn extend_queue(frame: &mut Frame<'_>, batch: &Batch, encoded: &[u8]) -> Result<bool> {
+/// Makes a signed batch the head of its queue. Returns `false` if it names a parent that is not the head, except in a
+/// dry run.
+fn extend_queue(frame: &mut Frame<'_>, batch: &Batch, encoded: &[u8], is_dry_run: bool) -> Result<bool> {
     let gateway = frame.call().caller;
     let queue = frame.keccak(&(batch.stream.owner, gateway).abi_encode())?;
     let head = frame.keccak(encoded)?;
     let slot = frame.mapping(STREAMS, queue)?;
-    if !batch.parent.is_zero() && frame.load(THINGS_ADDRESS, slot)? != word(batch.parent) {
+    if !batch.parent.is_zero() && frame.load(THINGS_ADDRESS, slot)? != word(batch.parent) && !is_dry_run {
         let event = IThings::BatchStale { stream: queue, gateway, batchHash: head, parent: batch.parent };
         frame.emit(THINGS_ADDRESS, &event)?;
         return Ok(false);

@@ -60,6 +60,11 @@ impl Refunds {
         }
     }
 
+    /// Returns the number of owners that have a bill.
+    pub(super) fn payers(&self) -> u64 {
+        self.bills.len() as u64
+    }
+
     /// Pays the caller. A contract gets nothing, because it does not pay for the transaction.
     pub(super) fn pay(self, frame: &mut Frame<'_>) -> Result<()> {
         if !frame.is_top_level() {

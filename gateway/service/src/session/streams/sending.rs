@@ -78,7 +78,8 @@ pub(super) async fn submit(
 }
 
 /// Estimates a batch whose parent may not be on chain yet. From the zero address, `ingest` checks neither the parent nor
-/// the confirmations of a stream's batch. A signed batch needs no parent.
+/// the confirmations of a stream's batch. A signed batch needs no parent, so it can have the exact estimate of
+/// the gateway's own account.
 async fn estimate(context: &SessionContext, submission: &Submission) -> Result<Result<u64, Refusal>, GatewayError> {
     let from = if submission.id.is_signed() || submission.is_private { context.own } else { Address::ZERO };
     let input = match submission.id.is_signed() {

@@ -1,7 +1,7 @@
 //! Tests of batches of signed messages, and of the keys that they read.
 use super::{NOW_MS, Site, bits, confirmed, gateway, invalid, refunds};
 use crate::things::{OTHER, OWNER, send, transfer};
-use alloy_primitives::{B256, Bytes, keccak256};
+use alloy_primitives::{Address, B256, Bytes, keccak256};
 use alloy_sol_types::SolCall;
 use p256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -99,6 +99,22 @@ fn signed_batch_cannot_overtake_its_parent() {
     send(&mut site.harness, gateway(0), &confirmed(&other.following(OTHER, B256::ZERO), &[])).unwrap();
     assert_eq!(site.head().head, B256::ZERO);
     assert_eq!(send(&mut site.harness, gateway(0), &confirmed(&second, &[])), Ok(bits(1)));
+}
+
+#[test]
+fn dry_run_of_a_signed_batch_needs_no_parent_and_covers_the_refund() {
+    let [mut real, mut dry] = [(); 2].map(|()| Site::new(1, TrustLevel::Device, 1).with_keys(1));
+    refunds::allow(&mut real, 1 << 50, 1 << 50);
+    real.harness.evm.ctx.block.basefee = 7;
+    let batch = real.signed_batch(&[real.signed(0, 1, WARM)]);
+    let first = batch.clone().following(OWNER, B256::ZERO);
+    assert_eq!(send(&mut real.harness, gateway(0), &confirmed(&first, &[])), Ok(bits(1)));
+    assert_eq!(real.events::<IThings::GatewayRefunded>().len(), 1);
+
+    let pipelined = batch.following(OWNER, B256::repeat_byte(1));
+    assert_eq!(send(&mut dry.harness, Address::ZERO, &confirmed(&pipelined, &[])), Ok(bits(1)));
+    let needed = real.harness.gas_used;
+    assert!((needed..needed + 10_000).contains(&dry.harness.gas_used), "{} for {needed}", dry.harness.gas_used);
 }
 
 #[test]
