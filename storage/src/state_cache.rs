@@ -108,21 +108,30 @@ impl<K: Hash + Eq, V: Copy> ValueCache<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloy_primitives::keccak256;
+
+    type Slot = (Address, U256);
+
+    /// Returns a slot of a mapping. Plain integers would not do as keys, because foldhash 0.2 spreads consecutive ones
+    /// unevenly with some seeds, and a shard then overflows.
+    fn slot(key: u32) -> Slot {
+        (Address::ZERO, keccak256(key.to_be_bytes()).into())
+    }
 
     fn state(number: u8) -> StateId {
         StateId { number: number.into(), root: B256::repeat_byte(number) }
     }
 
     /// Returns the cached value of `key`, or else `stored`.
-    fn get(cache: &ValueCache<u32, u32>, state: StateId, key: u32, stored: u32) -> u32 {
-        cache.get(state, key, || Ok(stored)).unwrap()
+    fn get(cache: &ValueCache<Slot, u32>, state: StateId, key: u32, stored: u32) -> u32 {
+        cache.get(state, slot(key), || Ok(stored)).unwrap()
     }
 
     #[test]
     fn serves_only_the_latest_state() {
         let cache = ValueCache::new(state(1), 1_024);
         assert_eq!([get(&cache, state(1), 1, 10), get(&cache, state(1), 2, 20)], [10, 20]);
-        cache.advance(state(1), state(2), [(1, 11)].into_iter());
+        cache.advance(state(1), state(2), [(slot(1), 11)].into_iter());
         assert_eq!([get(&cache, state(2), 1, 0), get(&cache, state(2), 2, 0)], [11, 20]);
         assert_eq!(get(&cache, state(1), 1, 10), 10);
         assert_eq!(get(&cache, StateId { root: B256::ZERO, ..state(2) }, 1, 12), 12);
@@ -133,10 +142,10 @@ mod tests {
     fn read_that_races_with_a_commit_is_not_cached() {
         let cache = ValueCache::new(state(1), 1_024);
         let read = || {
-            cache.advance(state(1), state(2), [(1, 11)].into_iter());
+            cache.advance(state(1), state(2), [(slot(1), 11)].into_iter());
             Ok(10)
         };
-        assert_eq!(cache.get(state(1), 1, read).unwrap(), 10);
+        assert_eq!(cache.get(state(1), slot(1), read).unwrap(), 10);
         assert_eq!(get(&cache, state(2), 1, 11), 11);
     }
 
