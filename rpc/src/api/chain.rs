@@ -9,14 +9,14 @@ use crate::{
     link::Contacts,
 };
 use alloy_consensus::Header;
-use alloy_primitives::{U256, hex};
+use alloy_primitives::{Address, U256, hex};
 use parking_lot::Mutex;
 use pervade_agreements::Agreements;
 use pervade_chainspec::{BlockForks, ChainSpec};
 use pervade_evm_ext::BlockOverrides;
 use pervade_history::{HistoryStores, catalog::CatalogHandle};
 use pervade_host::clock::unix_seconds;
-use pervade_storage::{RecoveredBlock, StateView, Storage};
+use pervade_storage::{RecoveredBlock, StateReader, StateView, Storage};
 use pervade_txpool::TxPool;
 use serde::Serialize;
 use serde_json::{Value, value::RawValue};
@@ -118,6 +118,14 @@ impl Api {
 
     pub(crate) fn pool(&self) -> &TxPool {
         &self.context.pool
+    }
+
+    /// Returns an account's next nonce, counting its transactions in the pool.
+    pub(crate) fn next_nonce(&self, sender: Address) -> Result<u64, RpcError> {
+        // A transaction leaves the pool only after it is in the state, so the pool is read first.
+        let pooled = self.pool().next_nonce(&sender).unwrap_or_default();
+        let stored = self.storage().latest_view().account(&sender)?.map_or(0, |account| account.nonce);
+        Ok(stored.max(pooled))
     }
 
     /// Resolves a block ID to a number, or returns `None` if the block does not exist.

@@ -85,7 +85,7 @@ async fn complete(api: &Arc<Api>, arguments: Arguments<'_>, caller: Option<Calle
 fn sign(api: &Api, request: &CallRequest) -> Result<Transaction, RpcError> {
     let from = request.from.unwrap_or_default();
     let signer = signer(api, from)?;
-    let unsigned = fill::transaction(api, request, fill::next_nonce(api, from)?)?.into_typed_transaction();
+    let unsigned = fill::transaction(api, request, api.next_nonce(from)?)?.into_typed_transaction();
     let signature = signer.sign_hash_sync(&unsigned.signature_hash()).map_err(failed)?;
     Ok(Transaction::new_unhashed(unsigned, signature))
 }

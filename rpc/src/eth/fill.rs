@@ -8,16 +8,15 @@ use crate::{
 };
 use alloy_consensus::EthereumTypedTransaction;
 use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::Address;
 use jsonrpsee::server::RegisterMethodError;
 use pervade_evm_ext::{CallRequest, TransactionDefaults, unsigned_transaction};
-use pervade_storage::{StateReader, Transaction};
+use pervade_storage::Transaction;
 use serde_json::json as value;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "eth_fillTransaction", 1, |api, arguments| {
         let request = complete(api, read(arguments)?)?;
-        let nonce = next_nonce(api, request.from.unwrap_or_default())?;
+        let nonce = api.next_nonce(request.from.unwrap_or_default())?;
         to_response(&transaction(api, &request, nonce)?)
     })
 }
@@ -53,12 +52,6 @@ pub(super) fn complete(api: &Api, mut request: CallRequest) -> Result<CallReques
         request.gas = Some(call::estimate(api, request.clone())?);
     }
     Ok(request)
-}
-
-/// Returns the sender's next nonce, counting its transactions in the pool.
-pub(super) fn next_nonce(api: &Api, sender: Address) -> Result<u64, RpcError> {
-    let nonce = api.storage().latest_view().account(&sender)?.map_or(0, |account| account.nonce);
-    Ok(nonce.max(api.pool().next_nonce(&sender).unwrap_or_default()))
 }
 
 /// Builds the transaction for a complete request, with a zero signature. `nonce` applies unless the request has its

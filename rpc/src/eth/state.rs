@@ -46,13 +46,11 @@ pub(super) fn address(arguments: &Arguments<'_>) -> Result<Address, RpcError> {
 
 fn transaction_count(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let address = address(arguments)?;
-    let id = block(arguments, 1)?;
-    let nonce = api.view(id)?.account(&address)?.map_or(0, |account| account.nonce);
-    let pooled = match id {
-        BlockId::Number(BlockNumber::Pending) => api.pool().next_nonce(&address),
-        _ => None,
+    let nonce = match block(arguments, 1)? {
+        BlockId::Number(BlockNumber::Pending) => api.next_nonce(address)?,
+        id => api.view(id)?.account(&address)?.map_or(0, |account| account.nonce),
     };
-    json(&Quantity(nonce.max(pooled.unwrap_or_default())))
+    json(&Quantity(nonce))
 }
 
 fn storage_values(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {

@@ -21,7 +21,6 @@ use interests::Interests;
 use jsonrpsee::types::ErrorObjectOwned;
 use parking_lot::Mutex;
 use pervade_link::{Call, CallError, Challenge, LinkRules, LinkRulesError, NodeEnd, ToGateway, ToNode, Update};
-use pervade_storage::StateReader;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::{sync::Arc, time::Duration};
@@ -259,7 +258,8 @@ impl Link {
         {
             self.interests.watch(thing);
         }
-        let result = if call.nonce.is_some() && call.nonce > Some(self.next_nonce()?) {
+        let account = self.interests.hello.account;
+        let result = if call.nonce.is_some() && call.nonce > Some(self.api.next_nonce(account)?) {
             let gap = RpcError::InvalidParams { reason: "an earlier transaction of the gateway is missing" };
             std::future::ready(Err(call_error(gap))).boxed()
         } else if call.method.starts_with("link_") {
@@ -284,13 +284,6 @@ impl Link {
         }
         self.calls.spawn(reply);
         Ok(())
-    }
-
-    fn next_nonce(&self) -> Result<u64, RpcError> {
-        // A transaction leaves the pool only after it is in the state, so the pool is read first.
-        let account = self.interests.hello.account;
-        let pooled = self.api.pool().next_nonce(&account).unwrap_or_default();
-        Ok(self.api.storage().latest_view().account(&account)?.map_or(0, |account| account.nonce).max(pooled))
     }
 }
 

@@ -6,7 +6,10 @@ use alloy_eips::Decodable2718;
 use alloy_primitives::{B256, Bytes, U256};
 use pervade_storage::Transaction;
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
 
 fn decoded(raw: &Value) -> Transaction {
     let bytes: Bytes = serde_json::from_value(raw.clone()).unwrap();
@@ -105,6 +108,43 @@ async fn a_transaction_that_the_node_signs_returns_with_its_block() {
         node.mine();
     };
     tokio::join!(send_and_count(), send_and_count(), mine);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_pending_nonce_does_not_fall_while_a_block_is_committed() {
+    let node = start_signing(Duration::ZERO).await;
+    let from = node.signer.address();
+    let submitted = AtomicU64::new(0);
+    let blocks = 150;
+    // Batches keep the server's threads busy, so that a commit interrupts some of the calls.
+    let count = json!({"jsonrpc": "2.0", "id": 1, "method": "eth_getTransactionCount", "params": [from, "pending"]});
+    let batch = json!(vec![count; 100]).to_string();
+    let poll = || async {
+        loop {
+            let lowest = submitted.load(Ordering::SeqCst);
+            let responses: Vec<Value> = serde_json::from_str(&node.post(batch.clone()).await.1).unwrap();
+            for response in responses {
+                let nonce: U256 = serde_json::from_value(response["result"].clone()).unwrap();
+                assert!(nonce >= U256::from(lowest), "the next nonce is {nonce} after {lowest} transactions");
+            }
+            if lowest == blocks {
+                break;
+            }
+        }
+    };
+    let runtime = tokio::runtime::Handle::current();
+    tokio::task::block_in_place(|| {
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| runtime.block_on(poll()));
+            }
+            for nonce in 0..blocks {
+                runtime.block_on(node.send(node.transfer(nonce)));
+                submitted.store(nonce + 1, Ordering::SeqCst);
+                node.mine();
+            }
+        });
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
