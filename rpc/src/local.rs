@@ -34,6 +34,11 @@ impl LocalCalls {
         self.api.agreements.clone()
     }
 
+    /// Answers the calls of all clients that wait for a block, now and later, as if their time were up.
+    pub(crate) fn end_waits(&self) {
+        self.api.is_stopping.send_replace(true);
+    }
+
     /// Opens a link for the embedded gateway. It is served on the current runtime until it is dropped.
     pub fn link(&self) -> GatewayEnd {
         let calls = self.clone();

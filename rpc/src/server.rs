@@ -56,6 +56,8 @@ pub struct RpcHandle {
 impl RpcHandle {
     /// Stops accepting requests and waits a bounded time for in-flight ones. Returns whether all of them ended.
     pub async fn stop(self) -> bool {
+        // No block will come, and a client that gets no hash may send its transaction a second time.
+        self.local.end_waits();
         for server in &self.servers {
             // An error only means that the server has already stopped.
             let _ = server.stop();

@@ -21,6 +21,7 @@ use pervade_txpool::TxPool;
 use serde::Serialize;
 use serde_json::{Value, value::RawValue};
 use std::{collections::BTreeMap, fmt::Write, sync::Arc, time::Instant};
+use tokio::sync::watch;
 
 /// A serialized JSON result.
 pub(crate) type Json = Box<RawValue>;
@@ -53,6 +54,8 @@ pub(crate) struct Api {
     pub(crate) catalog: Option<CatalogHandle>,
     pub(crate) namespaces: Namespaces,
     pub(crate) describe: Describe,
+    /// Whether the servers are stopping, which ends the calls that wait for a block.
+    pub(crate) is_stopping: watch::Sender<bool>,
 }
 
 /// A cache of the lowest tips in recent blocks, by block number. Wallets request fee suggestions constantly and a block
@@ -105,6 +108,7 @@ impl Api {
             catalog,
             namespaces,
             describe,
+            is_stopping: watch::Sender::new(false),
         }
     }
 

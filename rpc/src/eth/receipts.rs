@@ -52,8 +52,8 @@ fn stored_receipt(api: &Api, hash: &B256) -> Result<Json, RpcError> {
     }
 }
 
-/// Waits for a receipt, or returns `None` at `deadline`. The caller must have subscribed to `heads` before the
-/// transaction could be included.
+/// Waits for a receipt. Returns `None` at `deadline`, or if the servers are stopping. The caller must have subscribed
+/// to `heads` before the transaction could be included.
 pub(super) async fn wait_for_receipt(
     api: &Api,
     hash: &B256,
@@ -64,10 +64,20 @@ pub(super) async fn wait_for_receipt(
         if let Some(at) = api.storage().transaction_location(hash)? {
             return receipt_at(api, at).map(Some);
         }
-        match tokio::time::timeout_at(deadline, heads.recv()).await {
-            Ok(Ok(_) | Err(RecvError::Lagged(_))) => {}
-            Ok(Err(RecvError::Closed)) | Err(_) => return Ok(None),
+        if !wait_for_head(api, &mut heads, deadline).await {
+            return Ok(None);
         }
+    }
+}
+
+/// Waits for a block. Returns `false` at `deadline`, or if the servers are stopping.
+pub(super) async fn wait_for_head(api: &Api, heads: &mut Receiver<ExecutedBlock>, deadline: Instant) -> bool {
+    let mut is_stopping = api.is_stopping.subscribe();
+    tokio::select! {
+        biased;
+        head = heads.recv() => !matches!(head, Err(RecvError::Closed)),
+        _ = is_stopping.wait_for(|is_stopping| *is_stopping) => false,
+        () = tokio::time::sleep_until(deadline) => false,
     }
 }
 

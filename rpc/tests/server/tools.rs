@@ -89,6 +89,13 @@ async fn start_signing(wait: Duration) -> TestNode {
     TestNode::start_with(config, |context| context.accounts = vec![signer()]).await
 }
 
+/// Completes once so many calls wait for a block.
+async fn calls_wait(node: &TestNode, count: usize) {
+    while node.heads.receiver_count() < count {
+        tokio::task::yield_now().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_the_node_signs_returns_with_its_block() {
     let node = start_signing(Duration::from_secs(3_600)).await;
@@ -102,9 +109,7 @@ async fn a_transaction_that_the_node_signs_returns_with_its_block() {
         assert_eq!(node.call("eth_getTransactionCount", json!([from, "latest"])).await, json!("0x2"));
     };
     let mine = async {
-        while node.heads.receiver_count() < 2 {
-            tokio::task::yield_now().await;
-        }
+        calls_wait(&node, 2).await;
         node.mine();
     };
     tokio::join!(send_and_count(), send_and_count(), mine);
@@ -145,6 +150,27 @@ async fn the_pending_nonce_does_not_fall_while_a_block_is_committed() {
             }
         });
     });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_that_wait_for_a_block_get_their_hashes_when_the_node_stops() {
+    let node = start_signing(Duration::from_secs(3_600)).await;
+    let start = |method: &str, params: Value| {
+        let body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+        let request = reqwest::Client::new().post(&node.url).header("content-type", "application/json").body(body);
+        tokio::spawn(async { serde_json::from_str::<Value>(&request.send().await.unwrap().text().await.unwrap()) })
+    };
+    let signed = start("eth_sendTransaction", json!([{"from": node.signer.address(), "to": RECEIVER}]));
+    calls_wait(&node, 1).await;
+    let raw = start("eth_sendRawTransactionSync", json!([node.transfer(1), 60_000]));
+    calls_wait(&node, 2).await;
+
+    assert!(node.rpc.stop().await);
+    let signed = signed.await.unwrap().unwrap();
+    let raw = raw.await.unwrap().unwrap();
+    for hash in [&signed["result"], &raw["error"]["data"]] {
+        assert!(node.pool.is_pending(&serde_json::from_value(hash.clone()).unwrap()));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
