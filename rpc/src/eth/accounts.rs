@@ -1,7 +1,7 @@
 //! The methods that sign with the node's own accounts.
 //!
 //! Only a development network has such accounts, and their keys are public. Other nodes hold no account keys.
-use super::{fill, receipts::wait_for_receipt, submit::submit};
+use super::{fill, receipts::wait_for_head, submit::submit};
 use crate::{
     RpcError,
     api::{Api, Cost, Json, Module, asynchronous, json, light},
@@ -34,7 +34,7 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
             let hash = submit(&api, signed.encoded_2718().into()).await?;
             drop(guard);
 
-            wait_for_block(&api, &hash).await?;
+            wait_for_block(&api, &hash).await;
             json(&hash)
         }
     })?;
@@ -55,18 +55,20 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 /// Hardhat's tests rely on that, and call a contract without waiting for its deployment. The estimate for an address
 /// without code would succeed, with too little gas. There is no wait if the transaction cannot be in the next block, or
 /// if the user has chosen a block interval.
-async fn wait_for_block(api: &Api, hash: &B256) -> Result<(), RpcError> {
+async fn wait_for_block(api: &Api, hash: &B256) {
     if api.context.dev.as_ref().is_some_and(|dev| dev.has_block_interval()) {
-        return Ok(());
+        return;
     }
 
     // A transaction leaves the pool after its block is stored, and before the block is announced.
-    let heads = api.context.heads.subscribe();
-    if api.pool().is_includable(hash) {
-        // The transaction stays in the pool after a timeout, so the client still needs its hash.
-        wait_for_receipt(api, hash, heads, Instant::now() + api.limits.sync_time_default).await?;
+    let mut heads = api.context.heads.subscribe();
+    let deadline = Instant::now() + api.limits.sync_time_default;
+    while api.pool().is_includable(hash) {
+        // A timeout is no error. The transaction stays in the pool, so the client needs its hash.
+        if !wait_for_head(api, &mut heads, deadline).await {
+            return;
+        }
     }
-    Ok(())
 }
 
 fn signer(api: &Api, address: Address) -> Result<&PrivateKeySigner, RpcError> {

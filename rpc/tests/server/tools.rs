@@ -1,6 +1,6 @@
 //! Tests the methods that development tools need: filled and raw transactions, discovery and node-managed accounts.
 
-use super::harness::{CHAIN_ID, RECEIVER, TestNode, config, limited, signer};
+use super::harness::{CHAIN_ID, GAS_PRICE, RECEIVER, TestNode, config, limited, signer};
 use alloy_consensus::{Transaction as _, transaction::SignerRecoverable};
 use alloy_eips::Decodable2718;
 use alloy_primitives::{B256, Bytes, U256};
@@ -171,6 +171,20 @@ async fn calls_that_wait_for_a_block_get_their_hashes_when_the_node_stops() {
     for hash in [&signed["result"], &raw["error"]["data"]] {
         assert!(node.pool.is_pending(&serde_json::from_value(hash.clone()).unwrap()));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_loses_its_nonce_returns_with_the_next_block() {
+    let node = start_signing(Duration::from_secs(3_600)).await;
+    let cheap = json!([{"from": node.signer.address(), "to": RECEIVER, "gasPrice": format!("{:#x}", GAS_PRICE / 2)}]);
+    let replace = async {
+        calls_wait(&node, 1).await;
+        node.send(node.transfer(0)).await;
+        node.mine();
+    };
+    let send = tokio::time::timeout(Duration::from_secs(60), node.call("eth_sendTransaction", cheap));
+    let (hash, ()) = tokio::join!(send, replace);
+    assert_eq!(node.call("eth_getTransactionByHash", json!([hash.unwrap()])).await, Value::Null);
 }
 
 #[tokio::test(flavor = "multi_thread")]
