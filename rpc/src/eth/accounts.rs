@@ -23,13 +23,14 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     light(module, "eth_accounts", 0, |api, _| {
         json(&api.context.accounts.iter().map(PrivateKeySigner::address).collect::<Vec<_>>())
     })?;
-    // The lock makes concurrent calls take consecutive nonces.
+    // The lock is fair and covers the estimate, so calls take consecutive nonces in the order in which they start.
     let nonce_lock = Arc::new(Mutex::new(()));
     asynchronous(module, "eth_sendTransaction", 1, Cost::Heavy, move |params, api, extensions| {
         let nonce_lock = nonce_lock.clone();
         async move {
+            // A task that has used up Tokio's budget would otherwise join the queue later, and out of order.
+            let guard = tokio::task::coop::unconstrained(nonce_lock.lock()).await;
             let request = complete(&api, Arguments::new(&params, 1)?, Caller::from_extensions(&extensions)).await?;
-            let guard = nonce_lock.lock().await;
             let signed = sign(&api, &request)?;
             let hash = submit(&api, signed.encoded_2718().into()).await?;
             drop(guard);

@@ -188,6 +188,25 @@ async fn a_transaction_that_loses_its_nonce_returns_with_the_next_block() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_transactions_of_a_batch_get_their_nonces_in_order() {
+    let node = start_signing(Duration::ZERO).await;
+    let send = |value: u64| {
+        let mut transaction = json!({"from": node.signer.address(), "to": RECEIVER, "value": U256::from(value)});
+        // Only the others need an estimate, which takes longer.
+        if value % 2 == 1 {
+            transaction["gas"] = json!("0x5208");
+        }
+        json!({"jsonrpc": "2.0", "id": value, "method": "eth_sendTransaction", "params": [transaction]})
+    };
+    node.post((0..50).map(send).collect::<Value>().to_string()).await;
+
+    node.mine();
+    let block = node.call("eth_getBlockByNumber", json!(["latest", true])).await;
+    let values: Vec<_> = block["transactions"].as_array().unwrap().iter().map(|sent| sent["value"].clone()).collect();
+    assert_eq!(values, (0..50_u64).map(|value| json!(U256::from(value))).collect::<Vec<_>>());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_development_node_signs() {
     let node = TestNode::start().await;
     let transfer = json!([{"from": node.signer.address(), "to": RECEIVER, "value": "0x5"}]);
