@@ -38,12 +38,14 @@ macro_rules! parameters {
     };
 }
 
+mod features;
 mod limits;
 mod prices;
 mod test_version;
 mod v3;
 mod v4;
 
+pub use features::Features;
 pub use limits::{AttestationLimits, Limits, MappingLimits, TermsLimits};
 pub use prices::{GasPrices, WorkPrices};
 
@@ -104,6 +106,8 @@ pub struct Rules {
     pub functions: &'static [Functions],
     /// The payload formats for which a mapping can be defined, by their names in `ISemantics.Format`.
     pub formats: &'static [&'static str],
+    /// The behaviors that later versions have added.
+    pub features: Features,
     /// The limits of the precompiles and of block execution.
     pub limits: Limits,
     /// The gas prices of the precompiles.
@@ -165,14 +169,15 @@ impl Rules {
         changes.find(|changes| is_added(changes) || changes.removed.contains(&selector)).is_some_and(is_added)
     }
 
-    /// Returns all prices and limits, grouped by the name of the field that holds them.
-    pub fn parameters(&self) -> [(&'static str, Vec<Parameter>); 6] {
+    /// Returns all features, prices and limits, grouped by the name of the field that holds them.
+    pub fn parameters(&self) -> [(&'static str, Vec<Parameter>); 7] {
         let Self {
             version: _,
             released_digest: _,
             fingerprint: _,
             functions: _,
             formats: _,
+            features,
             limits,
             gas,
             work,
@@ -181,6 +186,7 @@ impl Rules {
             terms,
         } = self;
         [
+            ("features", features.parameters()),
             ("limits", limits.parameters()),
             ("gas", gas.parameters()),
             ("work", work.parameters()),

@@ -1,5 +1,7 @@
 //! Protocol version 3, as released with 0.4.0.
-use crate::{AttestationLimits, GasPrices, Limits, MappingLimits, ProtocolVersion, Rules, TermsLimits, WorkPrices};
+use crate::{
+    AttestationLimits, Features, GasPrices, Limits, MappingLimits, ProtocolVersion, Rules, TermsLimits, WorkPrices,
+};
 use alloy_primitives::b256;
 
 mod functions;
@@ -27,6 +29,7 @@ pub(crate) const RULES: Rules = Rules {
         "Xml",
         "MBus",
     ],
+    features: Features { owed_firings: false },
     limits: Limits {
         page_entries_max: 256,
         description_bytes_max: 16_384,

@@ -1,5 +1,6 @@
 //! Generates the specification's tables of prices, limits and functions.
 use crate::{assert_file, path, read};
+use alloy_primitives::Address;
 use pervade_rules::{Functions, Parameter, Rules};
 use std::{collections::BTreeSet, fmt::Write, fs};
 
@@ -27,14 +28,17 @@ fn tables(rules: &Rules) -> Result<String, std::fmt::Error> {
     for (number, format) in rules.formats.iter().enumerate() {
         writeln!(text, "| {number} | `{format}` |")?;
     }
-    for (name, functions) in PRECOMPILES.iter().zip(rules.functions) {
-        write!(text, "\n## Functions of {name}\n\n{}", function_table(functions))?;
+    // The first changes are those of version 3, one for each precompile.
+    for (name, Functions { precompile, .. }) in PRECOMPILES.iter().zip(rules.functions) {
+        write!(text, "\n## Functions of {name}\n\n{}", function_table(rules, *precompile))?;
     }
     Ok(text)
 }
 
-fn function_table(functions: &Functions) -> String {
-    let mut added = functions.added.to_vec();
+fn function_table(rules: &Rules, precompile: Address) -> String {
+    let changes = rules.functions.iter().filter(|changes| changes.precompile == precompile);
+    let mut added: Vec<_> = changes.flat_map(|changes| changes.added).collect();
+    added.retain(|(selector, _)| rules.has_function(precompile, selector.to_be_bytes()));
     added.sort_by_key(|(_, signature)| *signature);
     let rows = added.iter().map(|(selector, signature)| format!("| `{selector:#010x}` | `{signature}` |\n"));
     format!("| Selector | Signature |\n|---|---|\n{}", rows.collect::<String>())

@@ -1,0 +1,9 @@
+//! The behaviors that a version has added to those of version 3.
+
+parameters! {
+    /// The behaviors of the precompiles and of billing that depend on the version. Tables show 1 if a version has one.
+    Features {
+        /// A contract gets each firing once and in order. No burst, failure or lack of funds loses one.
+        owed_firings: bool,
+    }
+}
