@@ -122,7 +122,7 @@ test-archive: test-deps release ## Check the archive with SeaweedFS, DuckDB and 
 	tests/sinks/run.sh $(RELEASE_BIN)/pervade archive $(READINGS:%=--readings %) $(SEED:%=--seed %)
 
 test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
-	TRIGGER_SEED=$(SEED) cargo test --workspace --profile checked --test it -- trigger_model::slow_ --nocapture
+	TRIGGER_SEED=$(SEED) cargo test --workspace --profile checked --test it -- trigger_model::slow_ triggers::histories::slow_ --nocapture
 
 test-upgrade: test-deps ## Take four validators under load to the next protocol version, and sync nodes across it
 	cargo test --workspace --profile checked --test it -- upgrade::slow_ --nocapture

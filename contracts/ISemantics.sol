@@ -66,6 +66,23 @@ interface ISemantics is IPrecompile {
         TimeSource timeSource;
     }
 
+    /// @notice A whole message of a device, as a trigger from IThings.createMessageTrigger delivers it.
+    /// @param thing The device. For a trigger on a fleet, the instance.
+    /// @param sequence The number that the device has signed, or zero if a gateway has attested the message.
+    /// @param timeMs The newest time of the values in Unix milliseconds, or the time of the message if it has none.
+    /// @param late A message of the same device with a later time has reached the chain before this one.
+    /// @param possibleDuplicate A gateway could not rule out that it has published the message before.
+    struct DecodedMessage {
+        bytes32 thing;
+        bytes32 mappingId;
+        TrustLevel trustLevel;
+        uint64 sequence;
+        uint64 timeMs;
+        bool late;
+        bool possibleDuplicate;
+        Observation[] values;
+    }
+
     /// @notice One value of an Observed log.
     /// @param number The value of a Number, Bool (0 or 1) or Position. For a Text or Bytes, it is an index into the log's `data`.
     /// @param unit The UCUM unit as ASCII, right-padded with zeros.

@@ -34,15 +34,16 @@ interface IThings is IPrecompile {
     /// @notice The condition of a trigger. docs/reference/triggers.md specifies each kind.
     enum TriggerKind { AtTime, Every, Threshold, Colocated, Encountered, Published, Sustained, Silence, Geofence }
 
-    /// @notice The status of a trigger. A suspended or ended trigger evaluates nothing, but can still have firings to deliver.
+    /// @notice The status of a trigger. An ended trigger evaluates nothing, but can still have firings to deliver. So can a
+    /// suspended one, which evaluates only if its owner is out of funds and has credit left.
     enum TriggerStatus { None, Active, Suspended, Ended }
 
     /// @notice The reason why an action is called. Triggered and Cleared are firings, and the others are notices.
     /// Triggered: the condition is met. Cleared: a silent subject has reported again, or a position has left a geofence.
-    /// Dropped: the queue overflowed. Skipped: `value` messages were not fully evaluated.
+    /// Dropped: the queue exceeded maxPending. Skipped: `value` messages were not fully evaluated, or skipFiring has removed one.
     /// Suspended: the trigger has stopped, and `value` is a SuspensionReason. Resumed: it is active again and has missed `value` messages.
     /// Reconfigured: the settings of `thing` have changed. Ended: the thing's owner deleted the trigger, or retired or
-    /// transferred the thing, or the queue could not be paid for. `value` notices were discarded with it.
+    /// transferred the thing.
     /// Backlog: the readings of `thing` from `timeMs` to `value` were too late or too inaccurate to evaluate, so they may hide a firing.
     enum FiringKind { Triggered, Cleared, Dropped, Skipped, Suspended, Resumed, Reconfigured, Ended, Backlog }
 
@@ -139,7 +140,11 @@ interface IThings is IPrecompile {
         /// The startTime, endTime, duration and interval must be in seconds and below 2^37.
         TimeOutOfRange,
         /// The value of maxFeePerGas must be at least the block's base fee.
-        FeeCapTooLow
+        FeeCapTooLow,
+        /// Threshold and Sustained triggers need a number or a boolean; to react to text, use createMessageTrigger.
+        NotNumeric,
+        /// A trigger on whole messages must be of the kind Published, on a public thing or fleet, without a property or maxPending.
+        NotOnMessages
     }
 
     // The enum types are qualified so that alloy can resolve them where IContractDatabase uses this struct.
@@ -185,7 +190,7 @@ interface IThings is IPrecompile {
         uint32 radiusMeters;    // Colocated, and a circular Geofence.
         int256[] area;          // Geofence: the center, or 3 to 16 vertices, packed as ISemantics positions.
         uint32 maxFirings;      // Zero means no limit.
-        uint32 maxPending;      // The capacity of the queue. Zero means 1,024.
+        uint32 maxPending;      // The capacity of the queue. Zero means no limit, so that no firing is dropped.
         bytes4 action;          // The selector of f(uint256 triggerId, Firing firing).
         uint32 actionGas;
         uint128 maxFeePerGas;   // In wei. The action is postponed while gas costs more.
@@ -202,6 +207,19 @@ interface IThings is IPrecompile {
         int8 exponent;
         uint64 timeMs;
         bool late;              // The reading was older than the newest one, so it may belong to an excursion that has fired or ended.
+    }
+
+    /// @notice What holds up the calls of a trigger, and the standing of its owner.
+    struct DeliveryState {
+        bool wholeMessages;     // createMessageTrigger has created the trigger.
+        bool evaluates;         // New messages are evaluated, possibly on credit.
+        bool paused;            // No call takes place until the owner has funds, or may run scheduled calls again.
+        uint64 queued;          // The firings and notices that wait for their turn.
+        uint64 failed;          // The firings whose action has failed, and that have not been retried with success or skipped.
+        uint64 blocked;         // The whole messages that have failed or wait behind one that has.
+        address operator;       // The account that may retry and skip for the owner, or zero.
+        uint256 debt;           // The wei that the owner owes for evaluation.
+        uint64 creditUntil;     // The time after which that debt stops the evaluation, or zero.
     }
 
     /// @notice A message from a device. The device signs the EIP-712 struct
@@ -263,6 +281,9 @@ interface IThings is IPrecompile {
     event ActionFailed(uint256 indexed triggerId, bytes output);
     /// @param output The first 256 bytes of the callback's revert data. Empty if the callback ran out of gas.
     event CallbackFailed(uint256 indexed requestId, bytes output);
+    event FiringRetried(uint256 indexed triggerId, uint64 number);
+    event FiringSkipped(uint256 indexed triggerId, uint64 number);
+    event OperatorSet(address indexed account, address indexed operator);
     event TriggerSuspended(uint256 indexed triggerId, SuspensionReason reason);
     event TriggerResumed(uint256 indexed triggerId);
     event TriggerDeleted(uint256 indexed triggerId);
@@ -339,6 +360,8 @@ interface IThings is IPrecompile {
     error TriggerEnded(uint256 triggerId);
     /// @notice Trigger {triggerId} is not suspended.
     error TriggerNotSuspended(uint256 triggerId);
+    /// @notice Firing {number} of trigger {triggerId} has not failed, or cannot be retried or skipped before its queued calls have run.
+    error NotFailed(uint256 triggerId, uint64 number);
     /// @notice A binding grant forbids this change until time {until}; wait until then, or ask the consumer to release the grant.
     error Bound(uint64 until);
     /// @notice A binding grant must include the watch operation and expire in the future.
@@ -493,11 +516,15 @@ interface IThings is IPrecompile {
     /// @notice Creates a trigger that calls the caller. The value sent is added to the caller's balance in this precompile. The deposit is
     /// reserved from that balance, and the rest pays for evaluation and delivery.
     function createTrigger(Trigger calldata trigger) external payable returns (uint256 triggerId);
+    /// @notice Like createTrigger for the kind Published, but the action is f(uint256 triggerId, Firing firing, ISemantics.DecodedMessage message).
+    /// The message of a notice is empty. If the action fails, the device's later messages wait until a retry succeeds or the message
+    /// is skipped. The chain retries after 10 seconds, and doubles that delay each time.
+    function createMessageTrigger(Trigger calldata trigger) external payable returns (uint256 triggerId);
     /// @notice Deletes a trigger. The caller must own the trigger, or one of the things that it watches unless a binding grant is in force.
     /// For the trigger's owner, this succeeds even if the trigger has already ended.
     function deleteTrigger(uint256 triggerId) external;
     /// @notice Resumes a suspended trigger once its owner has funds and a grant again. Any account can call this. The value sent is added
-    /// to the balance of the trigger's owner.
+    /// to the balance of the trigger's owner. A trigger that lacks only funds also resumes by itself when its owner is funded.
     function resumeTrigger(uint256 triggerId) external payable;
     /// @return owner The contract that created the trigger.
     /// @return trigger The configuration.
@@ -505,6 +532,19 @@ interface IThings is IPrecompile {
     /// @return firings The number of firings that have been queued, including those already delivered.
     /// @return pending_ The number of firings and notices in the queue.
     function triggerOf(uint256 triggerId) external view returns (address owner, Trigger memory trigger, TriggerStatus status, uint64 firings, uint32 pending_);
+    function deliveryOf(uint256 triggerId) external view returns (DeliveryState memory state);
+    /// @notice Returns whether the action has failed for the firing with this number, which can then be retried or skipped.
+    function hasFailed(uint256 triggerId, uint64 number) external view returns (bool);
+    /// @notice Queues a failed firing again, behind the owner's other calls. The caller must be the trigger's owner or its operator.
+    function retryFiring(uint256 triggerId, uint64 number) external;
+    /// @notice Gives up a failed firing. For a whole message, the owner gets a Skipped notice, and then the device's later messages.
+    /// The caller must be the trigger's owner or its operator.
+    function skipFiring(uint256 triggerId, uint64 number) external;
+    /// @notice Names the account that may retry and skip the caller's firings. Zero leaves that to the caller alone.
+    function setOperator(address operator) external;
+    /// @notice Makes the caller the operator of a contract that it has deployed, unless that contract has or has refused one.
+    /// @param nonce The nonce with which the caller has deployed the contract.
+    function claimOperator(address account, uint64 nonce) external;
 
     /// @notice Adds the value sent to the balance from which `account` pays for callbacks and triggers.
     function fund(address account) external payable;

@@ -36,9 +36,9 @@ abstract contract TriggerClient {
         else _onFiring(triggerId, firing);
     }
 
-    /// @dev Handles a firing. Its kind is Triggered, or Cleared for Silence and Geofence. `firing.dropped` counts the
-    /// firings that were lost before it. `firing.late` marks a reading from a backlog, which says nothing about the
-    /// present. A firing whose handler reverts is not delivered again.
+    /// @dev Handles a firing. Its kind is Triggered, or Cleared for Silence and Geofence. `firing.late` marks a reading
+    /// from a backlog, which says nothing about the present. If the handler reverts, later firings go on, and this
+    /// contract or its operator can call `TRIGGERS.retryFiring`.
     function _onFiring(uint256 triggerId, IThings.Firing calldata firing) internal virtual;
 
     /// @dev Handles a notice that the trigger has lost data, has stopped or resumed, or that its thing has changed.

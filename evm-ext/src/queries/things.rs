@@ -5,7 +5,10 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, U256};
 use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
-use pervade_contracts::{IThings::triggerOfReturn, batch::Stream};
+use pervade_contracts::{
+    IThings::{DeliveryState, triggerOfReturn},
+    batch::Stream,
+};
 use pervade_precompiles::{Frame, PrecompileError, things};
 use pervade_storage::{StateReader, StorageError};
 
@@ -130,6 +133,22 @@ pub fn funded_calls(
     id: U256,
 ) -> Result<Option<u64>, StorageError> {
     query(spec, state, StepBlock { base_fee, ..StepBlock::at(number) }, |frame| things::funded_calls(frame, id))
+}
+
+/// Returns what holds up a trigger's calls, with the numbers of the failed firings among its `depth` newest.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn delivery(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    number: u64,
+    id: U256,
+    depth: u64,
+) -> Result<Option<(DeliveryState, Vec<u64>)>, StorageError> {
+    query(spec, state, StepBlock::at(number), |frame| {
+        Ok((things::delivery(frame, id)?, things::failed_firings(frame, id, depth)?))
+    })
 }
 
 /// Returns whether the condition that last fired a trigger still holds for a thing and subject.

@@ -5,5 +5,7 @@ parameters! {
     Features {
         /// A contract gets each firing once and in order. No burst, failure or lack of funds loses one.
         owed_firings: bool,
+        /// A `Published` trigger marks late readings and ignores repeats, and a limit on a property without numbers is refused.
+        checked_readings: bool,
     }
 }

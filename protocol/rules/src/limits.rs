@@ -172,6 +172,18 @@ parameters! {
         evaluation_gas_max: u64,
         /// The gas that the balance of a trigger's owner must cover before a message or reading is evaluated.
         evaluation_balance_gas: u64,
+        /// The seconds after a contract's first unpaid bill for which its triggers are still evaluated.
+        credit_seconds: u64,
+        /// The gas that one call may use to evaluate triggers on credit, whatever its messages have cost.
+        credit_gas_base: u64,
+        /// The further gas that one call may use on credit, for each unit of gas that its messages have cost.
+        credit_gas_factor: u64,
+        /// The maximum size of a page of a contract's mailbox in bytes.
+        mailbox_page_bytes_max: usize,
+        /// The maximum stored size of a whole message in bytes. One with 256 numbers takes about half of that.
+        whole_message_bytes_max: usize,
+        /// The number of a device's waiting messages that return to the mailbox with each one that is delivered.
+        reposted_messages_max: u64,
         /// The maximum number of triggers' timers that a block checks. Ending a trigger of a retired fleet counts as
         /// one check.
         timer_checks_max: usize,

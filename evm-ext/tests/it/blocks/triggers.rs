@@ -24,6 +24,7 @@ fn thing() -> B256 {
 }
 
 /// Creates a network on which Alice is the owner and gateway of a thing, and Bob's contract has this trigger on it.
+/// A `Published` trigger takes whole messages, which are costly to queue.
 fn network_with(trigger: Trigger) -> Network {
     let network = network();
     let thing = thing();
@@ -37,13 +38,20 @@ fn network_with(trigger: Trigger) -> Network {
         description: description.into(),
         possession: Default::default(),
     };
+    let trigger = Trigger { thing, ..trigger };
+    let creation = if trigger.kind == TriggerKind::Published {
+        let input = IThings::createMessageTriggerCall { trigger }.abi_encode();
+        transaction(&bob(), 1, TxKind::Call(consumer), U256::from(ETHER), 2_000_000, input)
+    } else {
+        create_trigger(1, consumer, trigger)
+    };
     let (proposal, _) = network.propose([
         by_alice(0, &register),
         by_alice(1, &IThings::assignGatewaysCall { thing, gateways: vec![alice().address()] }),
         by_alice(2, &IThings::setMinTrustLevelCall { thing, minimum: TrustLevel::Gateway }),
         by_alice(3, &IThings::grantCall { thing, consumer, operations: 8, expiry: u64::MAX }),
         create(0, &contract("00")),
-        create_trigger(1, consumer, Trigger { thing, ..trigger }),
+        creation,
     ]);
     assert!(proposal.executed.receipts.iter().all(|receipt| receipt.success()), "{:?}", proposal.rejected);
     commit(&network, &proposal.executed);
@@ -58,7 +66,7 @@ fn publish(count: usize) -> Transaction {
 #[test]
 fn evaluation_gas_counts_against_the_space_left_in_a_block() {
     let network = network_with(Trigger::new(TriggerKind::Published, [1; 4], 100_000, 100 * GWEI));
-    // Each firing takes a new storage slot.
+    // Each message takes a new storage slot.
     let messages = publish(256);
     let burn = transaction(&bob(), 2, TxKind::Create, U256::ZERO, 10_000_000, vec![0xfe]);
     let (alone, _) = network.propose([burn.clone(), messages.clone()]);

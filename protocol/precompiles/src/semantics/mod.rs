@@ -34,7 +34,8 @@ mod tests;
 
 pub(crate) use latest::{LatestKey, PreviousTimes, latest_time_ms};
 pub use mappings::clear_mapping_cache;
-pub(crate) use observations::{Provenance, count_logs};
+pub(crate) use models::is_without_numbers;
+pub(crate) use observations::{Provenance, count_logs, to_abi};
 pub use queries::{StoredMapping, binding, mapping, mapping_bytes, mapping_documents};
 pub(crate) use responses::{PayloadDecoder, encode, is_defined};
 

@@ -53,6 +53,16 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<SemanticModel, Pre
     Ok(SemanticModel::from_validated(iri, properties))
 }
 
+/// Returns whether a model is defined, and has this property with values that are neither numbers nor booleans.
+pub(crate) fn is_without_numbers(frame: &mut Frame<'_>, model: B256, property: B256) -> Result<bool, PrecompileError> {
+    use ISemantics::ValueKind::{Bytes, Position, Text};
+    match document(frame, model) {
+        Ok((_, all)) => Ok(all.iter().any(|it| it.property == property && matches!(it.kind, Text | Bytes | Position))),
+        Err(PrecompileError::Revert(_)) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
 fn document(frame: &mut Frame<'_>, id: B256) -> Result<Document, PrecompileError> {
     let document = load_document(frame, MODELS, id)?.ok_or_else(|| unknown_model(id))?.bytes;
     frame.charge_words(document.len(), frame.rules().gas.abi_word)?;

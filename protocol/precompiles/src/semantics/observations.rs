@@ -156,7 +156,7 @@ fn group_by<K: PartialEq>(
 }
 
 /// Converts an observation to its ABI struct.
-pub(super) fn to_abi(observation: Observation) -> ISemantics::Observation {
+pub(crate) fn to_abi(observation: Observation) -> ISemantics::Observation {
     let kind = match observation.kind {
         ValueKind::Number => ISemantics::ValueKind::Number,
         ValueKind::Text => ISemantics::ValueKind::Text,

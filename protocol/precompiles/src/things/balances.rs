@@ -3,7 +3,7 @@
 //!
 //! `keccak256(account . 3)` holds the free wei in bits 0-127, and the wei reserved for open requests and for the
 //! deposits of triggers in bits 128-255.
-use super::{BALANCES, IThings, Result, custom};
+use super::{BALANCES, IThings, Result, arrears, custom};
 use crate::{Frame, error::limit_exceeded, slots::Field};
 use alloy_primitives::{Address, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -36,6 +36,7 @@ pub(super) fn fund(frame: &mut Frame<'_>, account: Address, wei: U256) -> Result
     }
     let (free, reserved) = load(frame, account)?;
     set(frame, account, free.saturating_add(wei), reserved)?;
+    arrears::note_funds(frame, account)?;
     frame.emit(THINGS_ADDRESS, &IThings::Funded { account, value: wei })
 }
 
@@ -81,7 +82,8 @@ pub(super) fn reserve(frame: &mut Frame<'_>, account: Address, wei: U256) -> Res
 pub(super) fn release(frame: &mut Frame<'_>, account: Address, wei: U256, spent: U256) -> Result<()> {
     let (free, reserved) = load(frame, account)?;
     let back = wei.saturating_sub(spent);
-    set(frame, account, free.saturating_add(back), reserved.saturating_sub(wei))
+    set(frame, account, free.saturating_add(back), reserved.saturating_sub(wei))?;
+    arrears::note_funds(frame, account)
 }
 
 pub(super) fn withdraw(frame: &mut Frame<'_>, call: IThings::withdrawCall) -> Result<IThings::withdrawReturn> {

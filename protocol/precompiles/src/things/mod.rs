@@ -38,8 +38,12 @@
 //! 35-38 the clock of deadlines                                  uptime.rs
 //! 48    mapping(bytes32 => Counts)                              counts.rs
 //! 60    the progress of removing finished requests              requests/removal.rs
+//! 70    mapping(address => Mailbox)                             triggers/mailbox.rs
+//! 71    mapping(address => Arrears)                             arrears.rs
+//! 72    mapping(address => address operator)                    triggers/retries.rs
 //! ```
 mod accounts;
+mod arrears;
 mod backoff;
 mod balances;
 mod counts;
@@ -83,8 +87,8 @@ pub use expected::{ExpectedSignature, PendingCall, expected_signatures};
 pub use grants::{GrantRecord, own_grant};
 pub(crate) use options::latest_generation;
 pub use queries::{
-    KeyRecord, RequestRecord, ThingRecord, any_urgent, described_at, fleet_of, funded_calls, is_trigger_raised, key_of,
-    next_due_time, request, requests, requests_of_gateway, stream, thing, trigger, with_id,
+    KeyRecord, RequestRecord, ThingRecord, any_urgent, delivery, described_at, failed_firings, fleet_of, funded_calls,
+    is_trigger_raised, key_of, next_due_time, request, requests, requests_of_gateway, stream, thing, trigger, with_id,
 };
 pub use queue::ScheduledCall;
 pub use requests::{ContentRange, keep_parent_hash, remove_finished};
@@ -136,6 +140,9 @@ const OWNER_FLEETS: U256 = slot(32);
 const PRIVATE_STREAM_LIST: U256 = slot(34);
 const UPTIME: U256 = slot(35);
 const REQUEST_REMOVAL: U256 = slot(60);
+const MAILBOXES: U256 = slot(70);
+const ARREARS: U256 = slot(71);
+const OPERATORS: U256 = slot(72);
 
 /// The maximum gas of a system transaction in addition to its callback's gas.
 ///
@@ -211,10 +218,17 @@ impl Precompile for Things {
             abi::isPublishedCall::SELECTOR => frame.dispatch(View, messages::is_published),
             abi::fingerprintsOfCall::SELECTOR => frame.dispatch(View, messages::fingerprints_of),
             abi::createTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::create_trigger),
+            abi::createMessageTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::create_message_trigger),
             abi::triggerDepositCall::SELECTOR => frame.dispatch(View, triggers::trigger_deposit),
             abi::deleteTriggerCall::SELECTOR => frame.dispatch(Write, triggers::delete_trigger),
             abi::resumeTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::resume_trigger),
             abi::triggerOfCall::SELECTOR => frame.dispatch(View, triggers::trigger_of),
+            abi::deliveryOfCall::SELECTOR => frame.dispatch(View, triggers::retries::delivery_of),
+            abi::hasFailedCall::SELECTOR => frame.dispatch(View, triggers::retries::has_failed),
+            abi::retryFiringCall::SELECTOR => frame.dispatch(Write, triggers::retries::retry_firing),
+            abi::skipFiringCall::SELECTOR => frame.dispatch(Write, triggers::retries::skip_firing),
+            abi::setOperatorCall::SELECTOR => frame.dispatch(Write, triggers::retries::set_operator),
+            abi::claimOperatorCall::SELECTOR => frame.dispatch(Write, triggers::retries::claim_operator),
             abi::fundCall::SELECTOR => frame.dispatch(Payable, |frame, call: abi::fundCall| {
                 balances::fund(frame, call.account, frame.call().value)?;
                 Ok(abi::fundReturn {})

@@ -1,8 +1,8 @@
 //! Read-only queries about things and requests for the rest of the node.
 use super::{
     IThings::{
-        challengeOfCall, gatewaysOfCall, pendingCall, requestOfCall, statusOfCall, thingOfCall, triggerOfCall,
-        triggerOfReturn,
+        DeliveryState, challengeOfCall, deliveryOfCall, gatewaysOfCall, pendingCall, requestOfCall, statusOfCall,
+        thingOfCall, triggerOfCall, triggerOfReturn,
     },
     Result,
     entry::{EntryKind, Thing},
@@ -201,6 +201,22 @@ pub fn with_id(frame: &mut Frame<'_>, owner: Address, id: &str) -> Result<Vec<B2
 /// Returns an error if it does not exist or the state cannot be read.
 pub fn trigger(frame: &mut Frame<'_>, id: U256) -> Result<triggerOfReturn> {
     triggers::trigger_of(frame, triggerOfCall { triggerId: id })
+}
+
+/// Returns what holds up a trigger's calls.
+///
+/// # Errors
+/// Returns an error if the trigger does not exist or the state cannot be read.
+pub fn delivery(frame: &mut Frame<'_>, id: U256) -> Result<DeliveryState> {
+    triggers::retries::delivery_of(frame, deliveryOfCall { triggerId: id })
+}
+
+/// Returns the numbers of the failed firings among a trigger's `depth` newest, the oldest first.
+///
+/// # Errors
+/// Returns an error if the trigger does not exist or the state cannot be read.
+pub fn failed_firings(frame: &mut Frame<'_>, id: U256, depth: u64) -> Result<Vec<u64>> {
+    triggers::retries::failed_numbers(frame, id, depth)
 }
 
 /// Returns how many calls with a trigger's whole `actionGas` its owner's free balance pays for at this block's price.

@@ -67,6 +67,10 @@ pub(super) enum QueueEntry {
     Discarded(U256),
     /// The `Skipped` notices of the triggers that share a list with the trigger that has this ID (`changes.rs`).
     Skipped(U256),
+    /// The next step in removing discarded entries from the payer's mailbox (`order.rs`).
+    DiscardedMail,
+    /// The next step in resuming the triggers that wait for the payer's funds (`resumption.rs`).
+    Funded,
 }
 
 const SECOND_KIND: u64 = 3;
@@ -74,6 +78,8 @@ const TIMER_KIND: u64 = 4;
 const SWEEP_KIND: u64 = 5;
 const DISCARDED_KIND: u64 = 6;
 const SKIPPED_KIND: u64 = 7;
+const DISCARDED_MAIL_KIND: u64 = 8;
+const FUNDED_KIND: u64 = 9;
 
 impl From<ScheduledCall> for QueueEntry {
     fn from(call: ScheduledCall) -> Self {
@@ -90,6 +96,8 @@ impl QueueEntry {
             Self::Sweep(key) => KIND.set_u64(key, SWEEP_KIND),
             Self::Discarded(entries) => KIND.set_u64(entries, DISCARDED_KIND),
             Self::Skipped(id) => KIND.set_u64(id, SKIPPED_KIND),
+            Self::DiscardedMail => KIND.set_u64(U256::ZERO, DISCARDED_MAIL_KIND),
+            Self::Funded => KIND.set_u64(U256::ZERO, FUNDED_KIND),
         }
     }
 
@@ -100,6 +108,8 @@ impl QueueEntry {
             SWEEP_KIND => Some(Self::Sweep(ID.get(word))),
             DISCARDED_KIND => Some(Self::Discarded(ID.get(word))),
             SKIPPED_KIND => Some(Self::Skipped(ID.get(word))),
+            DISCARDED_MAIL_KIND => Some(Self::DiscardedMail),
+            FUNDED_KIND => Some(Self::Funded),
             _ => ScheduledCall::from_word(word).map(Self::Call),
         }
     }

@@ -227,7 +227,7 @@ impl<'a> Recorder<'a> {
             };
             frame.emit(THINGS_ADDRESS, &event)?;
         }
-        Ok(self.record(frame, thing, content, decoded.as_ref(), Provenance { trust_level, possible_duplicate })?)
+        Ok(self.record(frame, thing, content, decoded.as_ref(), Provenance { trust_level, possible_duplicate }, 0)?)
     }
 
     /// Records a message whose signature and sequence number have been accepted.
@@ -247,7 +247,7 @@ impl<'a> Recorder<'a> {
         }
         self.signers.extend(Signer { sequence, key, logs: logs.try_into().unwrap_or(u16::MAX) }.encode());
         let provenance = Provenance { trust_level: TrustLevel::Device, possible_duplicate: false };
-        self.record(frame, thing, content, decoded, provenance)
+        self.record(frame, thing, content, decoded, provenance, sequence)
     }
 
     /// Updates the thing's presence, stores the message's observations and passes the message on to triggers.
@@ -258,12 +258,14 @@ impl<'a> Recorder<'a> {
         Content { name, mapping, time_ms, .. }: Content<'_>,
         decoded: Option<&ThingObservations>,
         provenance: Provenance,
+        sequence: u64,
     ) -> Result<()> {
         let time_ms = message_time(frame, time_ms).ms;
         presence::update(frame, name, &mut thing, Presence { is_offline: mapping == OFFLINE_MAPPING, time_ms })?;
         let recorded = decoded.map(|decoded| decoded.record(frame, name, &thing, provenance)).transpose()?;
-        let trust_level = provenance.trust_level;
-        self.inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms }, recorded);
+        let Provenance { trust_level, possible_duplicate } = provenance;
+        let message = AcceptedMessage { name, thing, mapping, trust_level, time_ms, sequence, possible_duplicate };
+        self.inbox.add(message, recorded);
         Ok(())
     }
 }

@@ -10,7 +10,10 @@ use super::{
     queue::{self, QueueEntry},
     quotas,
     requests::{self, Request},
-    triggers::{self, Delivery, Funding, Trigger, changes},
+    triggers::{
+        self, Cursor, Trigger, Turn, changes, cost,
+        delivery::{self, Delivery, Funding},
+    },
     uptime::Clock,
     wheel,
 };
@@ -96,6 +99,16 @@ pub fn plan(frame: &mut Frame<'_>, gas: u64) -> Result<Vec<(ScheduledCall, u64)>
                 front.take(frame)?;
                 plan.checks = plan.checks.saturating_add(changes::notify_skipped(frame, id)?);
             }
+            Some(QueueEntry::DiscardedMail) => {
+                plan.checks = plan.checks.saturating_add(1);
+                front.take(frame)?;
+                triggers::clear_discarded_mail(frame, payer)?;
+            }
+            Some(QueueEntry::Funded) => {
+                plan.checks = plan.checks.saturating_add(1);
+                front.take(frame)?;
+                triggers::resume_next(frame, payer)?;
+            }
             Some(QueueEntry::Second(_)) | None => plan.take_stale(frame, front)?,
         }
     }
@@ -152,6 +165,8 @@ struct Plan {
     requests: BTreeSet<U256>,
     /// The maximum cost in wei of the planned actions that each payer's free balance pays for.
     promised: BTreeMap<Address, U256>,
+    /// The position in each payer's mailbox after its planned calls.
+    cursors: BTreeMap<Address, Cursor>,
     /// The calls that return to the queue after planning.
     next_block: Vec<(Address, ScheduledCall)>,
 }
@@ -190,7 +205,7 @@ impl Plan {
             false => CallLimits { callback_gas, max_fee },
         };
         // A request's cost was reserved when it was created.
-        if self.add(frame, front, call, limits)? {
+        if self.add(frame, front, call, call, limits)? {
             request.set_backoff(frame, Backoff::default())?;
             self.requests.insert(id);
             if is_withheld {
@@ -204,34 +219,65 @@ impl Plan {
         let found = Trigger::find(frame, id)?.filter(|trigger| !trigger.backoff.is_waiting(frame));
         let Some(mut trigger) = found else { return self.take_stale(frame, front) };
         if !quotas::may_run(frame, front.payer)? {
-            trigger.forbid(frame)?;
+            delivery::forbid(frame, &mut trigger)?;
         }
         let call = ScheduledCall::Trigger(id);
+        let (mut other, cursor) =
+            match triggers::next_turn(frame, &mut trigger, self.cursors.get(&front.payer).copied())? {
+                Turn::Own(cursor) => (None, cursor),
+                Turn::Other(other, cursor) => (Some(other), Some(cursor)),
+                Turn::Cleared => {
+                    self.checks = self.checks.saturating_add(1);
+                    return queue::rotate(frame, front.payer);
+                }
+                Turn::Later => return self.defer(frame, front, call),
+            };
+
+        let served = other.as_deref_mut().unwrap_or(&mut trigger);
         let promised = self.promised.get(&front.payer).copied().unwrap_or_default();
-        let (max_fee, wei) = match trigger.next_funding(frame, promised)? {
-            Some(Funding::Balance(wei)) => (trigger.max_fee(), wei),
+        let (max_fee, wei) = match delivery::next_funding(frame, served, promised)? {
+            Some(Funding::Balance(wei)) => (served.max_fee(), wei),
             // Waiting for a lower base fee would let a trigger without funds cause work forever.
-            Some(Funding::Deposit) => (trigger.max_fee().max(U256::from(frame.call().base_fee)), U256::ZERO),
-            Some(Funding::Uncertain) => {
-                self.skipped = self.skipped.saturating_add(1);
-                self.next_block.push((front.payer, call));
-                return front.take(frame);
-            }
+            Some(Funding::Deposit) => (served.max_fee().max(U256::from(frame.call().base_fee)), U256::ZERO),
+            Some(Funding::Uncertain) => return self.defer(frame, front, call),
             None => {
                 self.take_stale(frame, front)?;
                 return trigger.dequeued(frame, 0);
             }
         };
         if U256::from(frame.call().base_fee) > max_fee {
-            trigger.backoff = trigger.backoff.next(frame);
-            self.postpone(frame, front, call, trigger.backoff.until)?;
+            return self.back_off(frame, front, &mut trigger);
+        }
+
+        // A trigger that has just been paused sends its notice instead of the entry.
+        let cursor = cursor.filter(|_| served.is_mail_next());
+        let limits = CallLimits { callback_gas: served.action_gas(), max_fee };
+        if !self.add(frame, front, call, served.call(), limits)? {
             return trigger.save(frame);
         }
-        if self.add(frame, front, call, CallLimits { callback_gas: trigger.action_gas(), max_fee })? {
-            self.promised.insert(front.payer, promised.saturating_add(wei));
-            trigger.dequeued(frame, 1)?;
+        self.promised.insert(front.payer, promised.saturating_add(wei));
+        self.cursors.extend(cursor.map(|cursor| (front.payer, cursor)));
+        match other {
+            Some(mut other) => {
+                other.plan_call(frame)?;
+                trigger.dequeued(frame, 0)
+            }
+            None => trigger.dequeued(frame, 1),
         }
-        Ok(())
+    }
+
+    /// Lets the front call wait for the next block.
+    fn defer(&mut self, frame: &mut Frame<'_>, front: Front, call: ScheduledCall) -> Result<()> {
+        self.skipped = self.skipped.saturating_add(1);
+        self.next_block.push((front.payer, call));
+        front.take(frame)
+    }
+
+    /// Lets the front call, which belongs to `trigger`, wait for a lower base fee.
+    fn back_off(&mut self, frame: &mut Frame<'_>, front: Front, trigger: &mut Trigger) -> Result<()> {
+        trigger.backoff = trigger.backoff.next(frame);
+        self.postpone(frame, front, trigger.call(), trigger.backoff.until)?;
+        trigger.save(frame)
     }
 
     /// Returns the front call to the timer wheel, so that calls that cannot run do not block the others.
@@ -241,13 +287,21 @@ impl Plan {
         wheel::put(frame, until, front.payer, call)
     }
 
-    /// Plans the front call, whose cap covers the base fee, if it can run in this block. Returns whether it does.
-    fn add(&mut self, frame: &mut Frame<'_>, front: Front, call: ScheduledCall, limits: CallLimits) -> Result<bool> {
+    /// Plans `call`, whose cap covers the base fee, in the turn of the front call `queued` if it can run in this block.
+    /// Returns whether it does.
+    fn add(
+        &mut self,
+        frame: &mut Frame<'_>,
+        front: Front,
+        queued: ScheduledCall,
+        call: ScheduledCall,
+        limits: CallLimits,
+    ) -> Result<bool> {
         let gas = worst_gas(frame, limits.callback_gas);
         let has_callback = limits.callback_gas > 0;
         if has_callback && !quotas::allows(frame, front.payer, gas)? {
             let until = quotas::book_period(frame, front.payer)?;
-            return self.postpone(frame, front, call, until).map(|()| false);
+            return self.postpone(frame, front, queued, until).map(|()| false);
         }
         if U256::from(price::of_block(frame)?) > limits.max_fee {
             self.skipped = self.skipped.saturating_add(1);
@@ -275,11 +329,13 @@ pub fn start_call(frame: &mut Frame<'_>, item: ScheduledCall) -> Result<Option<C
     match item {
         ScheduledCall::Trigger(id) => {
             let Some(mut trigger) = Trigger::find(frame, id)? else { return Ok(None) };
-            let Some(delivery) = trigger.start_delivery(frame)? else { return Ok(None) };
-            let to = delivery.owner;
-            let input = delivery.input.clone();
+            let Some(delivery) = delivery::start(frame, &mut trigger)? else { return Ok(None) };
             let gas = delivery.action_gas.min(gas_max);
-            Ok(Some(Callback { to, input, gas, purpose: Purpose::Trigger(id, delivery) }))
+            let Some(input) = delivery.input.clone() else {
+                let used = frame.rules().gas.scheduled_intrinsic.saturating_add(frame.gas_spent());
+                return settle(frame, &delivery, gas, used).map(|()| None);
+            };
+            Ok(Some(Callback { to: delivery.owner, input, gas, purpose: Purpose::Trigger(id, delivery) }))
         }
         ScheduledCall::Request(id) => {
             let Some((request, input)) = requests::start_call(frame, id)? else { return Ok(None) };
@@ -311,15 +367,13 @@ pub fn finish_call(frame: &mut Frame<'_>, callback: &Callback, succeeded: bool, 
         .scheduled_intrinsic
         .saturating_add(gas_used)
         .saturating_add(frame.rules().gas.scheduled_finish);
-    let cost = |gas: u64, price: u64| U256::from(gas).saturating_mul(U256::from(price));
     match &callback.purpose {
-        Purpose::Trigger(id, Delivery { owner, price, firing, .. }) => {
-            let worst = worst_gas(frame, callback.gas);
-            let unused = worst.saturating_sub(used);
-            balances::credit(frame, *owner, cost(unused, *price))?;
-            balances::pay_beneficiary(frame, cost(used.min(worst), *price))?;
-            quotas::give_back(frame, *owner, unused)?;
-            frame.emit(THINGS_ADDRESS, &IThings::Triggered { triggerId: *id, firing: firing.clone(), succeeded })
+        Purpose::Trigger(id, delivery) => {
+            let before = frame.gas_left();
+            delivery::finish(frame, *id, delivery, succeeded)?;
+            settle(frame, delivery, callback.gas, used.saturating_add(before.saturating_sub(frame.gas_left())))?;
+            let firing = delivery.firing.clone();
+            frame.emit(THINGS_ADDRESS, &IThings::Triggered { triggerId: *id, firing, succeeded })
         }
         Purpose::Request(id) => {
             let wei = cost(used, price::of_block(frame)?);
@@ -327,6 +381,15 @@ pub fn finish_call(frame: &mut Frame<'_>, callback: &Callback, succeeded: bool, 
             balances::pay_beneficiary(frame, paid)
         }
     }
+}
+
+/// Refunds what a trigger's call with this gas limit has not used, and pays the rest to the beneficiary.
+fn settle(frame: &mut Frame<'_>, delivery: &Delivery, action_gas: u64, used: u64) -> Result<()> {
+    let worst = worst_gas(frame, action_gas);
+    let unused = worst.saturating_sub(used);
+    balances::credit(frame, delivery.owner, cost(unused, delivery.price))?;
+    balances::pay_beneficiary(frame, cost(used.min(worst), delivery.price))?;
+    quotas::give_back(frame, delivery.owner, unused)
 }
 
 /// Returns the maximum gas of a system transaction with this callback gas limit.

@@ -1,7 +1,23 @@
 //! The functions that protocol version 4 adds to the precompiles.
 use crate::{Functions, v3};
 
-pub(crate) const THINGS: Functions = Functions { added: &[], ..v3::THINGS };
+pub(crate) const THINGS: Functions = Functions {
+    added: &[
+        (0x2fc0_de9c, "deliveryOf(uint256)"),
+        (0x3f7e_b1e0, "claimOperator(address,uint64)"),
+        (
+            0xa8e3_3e62,
+            "createMessageTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,uin\
+            t64,uint8,int256,int8,uint256,uint32,uint64,uint64,uint32,int256[],uint32,uint32,bytes4,\
+            uint32,uint128))",
+        ),
+        (0xb3ab_15fb, "setOperator(address)"),
+        (0xc10c_f3be, "retryFiring(uint256,uint64)"),
+        (0xd957_2706, "skipFiring(uint256,uint64)"),
+        (0xdf46_aaf3, "hasFailed(uint256,uint64)"),
+    ],
+    ..v3::THINGS
+};
 
 pub(crate) const DATABASE: Functions = Functions { added: &[], ..v3::DATABASE };
 

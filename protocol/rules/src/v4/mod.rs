@@ -1,5 +1,5 @@
 //! Protocol version 4, defined by its differences from version 3. It is open until release 0.5.0.
-use crate::{Features, ProtocolVersion, Rules, v3};
+use crate::{Features, Limits, ProtocolVersion, Rules, v3};
 
 mod functions;
 
@@ -10,6 +10,16 @@ pub(crate) const RULES: Rules = Rules {
     released_digest: None,
     fingerprint: include_str!("fingerprint.txt").trim_ascii_end(),
     functions: &[v3::THINGS, v3::DATABASE, v3::SEMANTICS, v3::GOVERNANCE, THINGS, DATABASE, SEMANTICS],
-    features: Features { owed_firings: true },
+    features: Features { owed_firings: true, checked_readings: true },
+    limits: Limits {
+        pending_firings_default: u32::MAX,
+        credit_seconds: 30 * 86_400,
+        credit_gas_base: 1_000_000,
+        credit_gas_factor: 4,
+        mailbox_page_bytes_max: 4_096,
+        whole_message_bytes_max: 28_672,
+        reposted_messages_max: 32,
+        ..v3::RULES.limits
+    },
     ..v3::RULES
 };

@@ -103,13 +103,13 @@ fn funds(chain: &mut Recorder) {
     }
     run(chain, 100);
     chain.block();
-    // A timer that cannot be paid for is parked until its trigger is resumed.
+    // A timer that cannot be paid for is checked on credit.
     chain.send(OWNER, fundCall { account: owner.address() }).value(ETHER);
     let id = create(chain, owner, Trigger { thing, duration: 5, maxFirings: 1, ..trigger(Silence) });
     leave(chain, owner, U256::ZERO);
     chain.wait(5);
     chain.block();
-    chain.send(OTHER, resumeTriggerCall { triggerId: id }).value(ETHER);
+    chain.send(OTHER, resumeTriggerCall { triggerId: id }).value(ETHER).gives("TriggerEnded");
     chain.wait(5);
     chain.block();
 }

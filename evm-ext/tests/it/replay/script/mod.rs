@@ -3,6 +3,7 @@
 //! The scripts run only to record, in the order of their segments. Limits are literal numbers, so that a script also
 //! checks them.
 mod database;
+mod deliveries;
 mod devices;
 mod edges;
 mod governance;
@@ -47,6 +48,7 @@ pub(crate) static OPEN: Network = Network {
         Segment { name: "10-mappings", script: mappings::record },
         Segment { name: "11-edges", script: edges::record },
         Segment { name: "12-grammars", script: grammars::record },
+        Segment { name: "13-deliveries", script: deliveries::record },
     ],
 };
 

@@ -190,7 +190,7 @@ fn budget(chain: &mut Recorder) {
     let thing = sensor(chain, "urn:busy");
     let first = create(chain, owner, published(thing));
     for _ in 1..32 {
-        chain.send(owner, createTriggerCall { trigger: published(thing) });
+        chain.send(owner, createMessageTriggerCall { trigger: published(thing) });
     }
     let messages = vec![message(chain, thing, B256::ZERO, ""); 100];
     chain.send(GATEWAYS[0], publishBatchCall { messages }).gives("MessagesSkipped");
@@ -248,7 +248,9 @@ fn yard(chain: &mut Recorder) {
         chain.send(OWNER, grant(thing, owner));
     }
     let pair = Trigger { thing: fleet, otherThing: forklift, radiusMeters: 50, interval: 600, ..trigger(Colocated) };
-    let ids = [pair.clone(), Trigger { maxPending: 1, ..pair }].map(|it| create(chain, owner, it));
+    for trigger in [pair.clone(), Trigger { maxPending: 1, ..pair }] {
+        create(chain, owner, trigger);
+    }
     let drive = |chain: &mut Recorder, thing, latitudes: &[u8]| {
         let at = |north| message(chain, thing, mapping, &format!(r#"{{"lat":{north},"lon":0}}"#));
         let messages = latitudes.iter().map(at).collect();
@@ -267,7 +269,7 @@ fn yard(chain: &mut Recorder) {
     leave(chain, owner, U256::ZERO);
     drive(chain, forklift, &[2]);
     chain.block();
-    chain.send(OTHER, resumeTriggerCall { triggerId: ids[1] }).value(ETHER);
+    chain.send(OTHER, fundCall { account: owner.address() }).value(ETHER);
     for seconds in [1, 600] {
         chain.wait(seconds);
         drive(chain, forklift, &[2, 1]);

@@ -67,6 +67,8 @@ pub(super) fn commit(frame: &mut Frame<'_>, call: abi::commitCall, inbox: &mut I
         mapping: B256::ZERO,
         trust_level: TrustLevel::Gateway,
         time_ms: now.saturating_mul(1_000),
+        sequence: 0,
+        possible_duplicate: false,
     };
     inbox.add(message, None);
 

@@ -184,6 +184,9 @@ pub(super) fn record(
     let recorded = decoded.record(frame, id, &thing, Provenance { trust_level, possible_duplicate: false })?;
     let mapping = request.mapping(frame)?;
     let time_ms = message_time(frame, observed_at_ms).ms;
-    inbox.add(AcceptedMessage { name: id, thing, mapping, trust_level, time_ms }, Some(recorded));
+    inbox.add(
+        AcceptedMessage { name: id, thing, mapping, trust_level, time_ms, sequence: 0, possible_duplicate: false },
+        Some(recorded),
+    );
     Ok(())
 }

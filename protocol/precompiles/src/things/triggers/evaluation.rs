@@ -8,25 +8,22 @@
 //! Triggers are independent of each other, so each one works through its own messages. The trigger that has used the
 //! least gas takes the next step, which shares the budget max-min fairly.
 use super::{
-    batch::Batch,
-    cost, definition,
-    inbox::{Inbox, Message},
-    kinds::Reading,
+    billing::{Bills, Settlement},
+    inbox::Inbox,
+    job::Job,
     list::{TriggerList, Watched},
-    meetings::{self, Search},
+    mailbox::Mailbox,
     record::Trigger,
-    step,
+    sorter::Sorter,
 };
 use crate::{
     Access, Frame, PrecompileError,
     things::{
-        IThings::{self, SuspensionReason},
-        Result, balances,
+        IThings, Result, balances,
         queue::{self, QueueEntry},
-        quotas,
     },
 };
-use alloy_primitives::{Address, Bytes, Log, U256};
+use alloy_primitives::{Bytes, Log, U256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
@@ -64,37 +61,15 @@ struct Evaluation {
     gas_at_start: u64,
     /// The gas that is set aside for the work after the last step.
     reserved: u64,
-    bills: BTreeMap<Address, Bill>,
+    bills: Bills,
+    sorter: Sorter,
     /// The lists whose `Skipped` notices have been scheduled.
     notified: BTreeSet<Watched>,
 }
 
-/// The gas that one owner's triggers have used.
-struct Bill {
-    /// The owner's free balance in wei before the evaluation.
-    balance: U256,
-    /// The gas left in the owner's quota before the evaluation. The owner's first step loads it.
-    quota: Option<u64>,
-    gas: u64,
-}
-
-/// One trigger with the messages that it has yet to evaluate.
-struct Job<'a> {
-    trigger: Trigger,
-    /// The messages that have not been started, keyed by their position in the call.
-    messages: BTreeMap<usize, &'a Message>,
-    /// The message that is being evaluated, with its remaining readings. The first of them matches.
-    current: Option<(&'a Message, &'a [Reading])>,
-    /// The instances that the previous reading has yet to be compared with.
-    search: Option<Search>,
-    batch: Batch,
-    is_caught_up: bool,
-    /// The gas of the steps so far.
-    gas: u64,
-}
-
 impl Evaluation {
     fn start(frame: &mut Frame<'_>, inbox: &Inbox) -> Result<Self> {
+        let bills = Bills::new(frame, frame.gas_spent());
         let free_gas = frame.gas_spent().saturating_mul(2);
         let mut is_detached = frame.detach_gas();
         let mut gas_at_start = frame.gas_left();
@@ -109,7 +84,7 @@ impl Evaluation {
                 gas_at_start = frame.gas_left();
             }
         }
-        Ok(Self { is_detached, gas_at_start, reserved: 0, bills: BTreeMap::new(), notified: BTreeSet::new() })
+        Ok(Self { is_detached, gas_at_start, reserved: 0, bills, sorter: Sorter::default(), notified: BTreeSet::new() })
     }
 
     /// Logs that messages are skipped for lack of budget, or fails the call if the caller advances the gas.
@@ -163,7 +138,8 @@ impl Evaluation {
                     };
                     job.messages.extend(&messages);
                     self.reserved = self.reserved.saturating_add(frame.rules().gas.trigger_list);
-                    self.bill(
+                    self.bills.add(
+                        frame,
                         member.owner,
                         frame.rules().gas.trigger_list.saturating_add(member_gas.unwrap_or_default()),
                     );
@@ -184,41 +160,15 @@ impl Evaluation {
     fn load_job<'a>(&mut self, frame: &mut Frame<'_>, id: U256) -> Result<Job<'a>> {
         let before = frame.gas_left();
         let trigger = Trigger::load(frame, id)?;
-        if let Entry::Vacant(entry) = self.bills.entry(trigger.owner) {
-            entry.insert(Bill {
-                balance: balances::load(frame, trigger.owner)?.0,
-                quota: None,
-                gas: frame.rules().gas.trigger_settlement,
-            });
-            self.reserved = self.reserved.saturating_add(frame.rules().gas.trigger_settlement);
+        if self.bills.open(frame, trigger.owner)? {
+            // Any owner may need a page for its `Skipped` notices.
+            let page_gas = if frame.rules().features.owed_firings { Mailbox::posting_gas(frame.rules(), 0) } else { 0 };
+            let gas = frame.rules().gas.trigger_settlement.saturating_add(page_gas.saturating_mul(2));
+            self.reserved = self.reserved.saturating_add(gas);
         }
         self.reserved = self.reserved.saturating_add(frame.rules().gas.trigger_skip);
-        self.bill(trigger.owner, before.saturating_sub(frame.gas_left()));
-        Ok(Job {
-            trigger,
-            messages: BTreeMap::new(),
-            current: None,
-            search: None,
-            batch: Batch::default(),
-            is_caught_up: false,
-            gas: 0,
-        })
-    }
-
-    fn bill(&mut self, owner: Address, gas: u64) {
-        if let Some(bill) = self.bills.get_mut(&owner) {
-            bill.gas = bill.gas.saturating_add(gas);
-        }
-    }
-
-    fn can_pay(&mut self, frame: &mut Frame<'_>, owner: Address) -> Result<bool> {
-        let Some(bill) = self.bills.get_mut(&owner) else { return Ok(false) };
-        let quota = match bill.quota {
-            Some(quota) => quota,
-            None => *bill.quota.insert(quotas::evaluation_left(frame, owner)?),
-        };
-        let gas = bill.gas.saturating_add(frame.rules().limits.evaluation_balance_gas);
-        Ok(gas <= quota && bill.balance >= cost(gas, frame.call().base_fee))
+        self.bills.add(frame, trigger.owner, before.saturating_sub(frame.gas_left()));
+        Ok(Job::new(trigger))
     }
 
     fn run(&mut self, frame: &mut Frame<'_>, jobs: Vec<Job<'_>>) -> Result<()> {
@@ -227,20 +177,28 @@ impl Evaluation {
             let before = frame.gas_left();
             let has_budget =
                 self.fits(frame, frame.rules().limits.trigger_step_gas_max, frame.rules().limits.evaluation_gas_max);
+            job.note_progress();
             if has_budget {
-                let can_pay = self.can_pay(frame, job.trigger.owner)?;
+                let can_pay = self.bills.allows_step(frame, job.trigger.owner)?;
                 job.step(frame, can_pay)?;
             } else {
-                let thing = job.trigger.config.thing;
-                let messages = job.messages_left();
-                self.skip(frame, &IThings::MessagesSkipped { thing, triggerId: job.trigger.id, messages })?;
-                job.trigger.marks.skipped = job.trigger.marks.skipped.saturating_add(messages);
-                self.notify(frame, job.trigger.id, job.trigger.watches.iter().map(|watch| watch.thing))?;
+                self.skip_rest(frame, &mut job)?;
             }
-            job.trigger.commit(frame)?;
-            let gas = before.saturating_sub(frame.gas_left());
+
+            let mail = std::mem::take(&mut job.trigger.unposted);
+            let posting_gas = self.sorter.add(frame, job.trigger.owner, &mut job.progress, mail);
+            self.reserved = self.reserved.saturating_add(posting_gas);
+            job.trigger.log_status(frame)?;
+            // Without budget, the end-of-block phase schedules the call of the notice.
+            if has_budget {
+                job.trigger.save(frame)?
+            } else {
+                job.trigger.store(frame)?
+            }
+
+            let gas = before.saturating_sub(frame.gas_left()).saturating_add(posting_gas);
             job.gas = job.gas.saturating_add(gas);
-            self.bill(job.trigger.owner, gas);
+            self.bills.add(frame, job.trigger.owner, gas);
             if has_budget && job.trigger.is_active() && job.messages_left() > 0 {
                 waiting.insert(job.priority(), job);
             }
@@ -248,94 +206,31 @@ impl Evaluation {
         Ok(())
     }
 
-    /// Debits the owners, and pays the beneficiary or reimburses the caller.
-    fn settle(self, frame: &mut Frame<'_>) -> Result<()> {
-        let mut billed_gas = 0u64;
-        let mut paid = U256::ZERO;
-        for (owner, bill) in &self.bills {
-            billed_gas = billed_gas.saturating_add(bill.gas);
-            quotas::take_evaluation(frame, *owner, bill.gas)?;
-            let wei = cost(bill.gas, frame.call().base_fee).min(bill.balance);
-            if balances::take(frame, *owner, wei)? {
-                paid = paid.saturating_add(wei);
-            }
+    /// Gives up the remaining messages of a job for lack of budget.
+    fn skip_rest(&mut self, frame: &mut Frame<'_>, job: &mut Job<'_>) -> Result<()> {
+        let messages = job.messages_left();
+        let trigger = &mut job.trigger;
+        self.skip(frame, &IThings::MessagesSkipped { thing: trigger.config.thing, triggerId: trigger.id, messages })?;
+        trigger.marks.skipped = trigger.marks.skipped.saturating_add(messages);
+        if frame.rules().features.owed_firings && trigger.outbox.can_be_mailed() {
+            // The notice must precede what the contract's other triggers fire for these messages.
+            trigger.push_deferred_notices(frame)?;
         }
+        self.notify(frame, trigger.id, trigger.watches.iter().map(|watch| watch.thing))
+    }
+
+    /// Posts the firings, debits the owners, and pays the beneficiary or reimburses the caller.
+    fn settle(mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.sorter.post(frame, &mut self.bills)?;
+        let Settlement { gas: billed_gas, paid } = self.bills.settle(frame)?;
         if !self.is_detached {
             let caller = frame.call().caller;
             return balances::credit(frame, caller, paid);
         }
         balances::pay_beneficiary(frame, paid)?;
         // Nobody is billed for lists without active triggers, but they take up space in the block too.
-        let gas = billed_gas.max(self.gas_used(frame));
+        let gas = billed_gas.max(self.gas_at_start.saturating_sub(frame.gas_left()));
         frame.emit(THINGS_ADDRESS, &IThings::TriggersEvaluated { gas: U256::from(gas) })
-    }
-}
-
-impl<'a> Job<'a> {
-    fn priority(&self) -> (u64, U256) {
-        (self.gas, self.trigger.id)
-    }
-
-    /// Returns the number of messages that have not been fully evaluated. A `Backlog` notice that is due counts as one.
-    fn messages_left(&self) -> u64 {
-        let is_within_message = self.current.is_some() || self.search.is_some();
-        (self.messages.len() as u64).saturating_add(is_within_message.into()).saturating_add(self.batch.notices_left())
-    }
-
-    /// Does the next piece of work, unless the trigger has to be suspended: it compares one instance, evaluates one
-    /// reading, starts one message or queues one `Backlog` notice.
-    fn step(&mut self, frame: &mut Frame<'_>, can_pay: bool) -> Result<()> {
-        frame.charge(frame.rules().gas.trigger_step)?;
-        if !std::mem::replace(&mut self.is_caught_up, true) {
-            self.trigger.catch_up(frame)?;
-        }
-        if self.trigger.is_active() && !can_pay {
-            self.trigger.suspend(frame, SuspensionReason::Underfunded)?;
-        }
-        if !self.trigger.is_active() {
-            self.trigger.marks.missed = self.messages_left();
-            return Ok(());
-        }
-        if let Some(mut search) = self.search.take() {
-            if let Some(firing) = search.step(frame, &self.trigger, &mut self.batch)?
-                && meetings::is_watched(frame, &self.trigger, firing.subject)?
-            {
-                self.trigger.fire(frame, &firing)?;
-            }
-            self.search = (!search.is_finished()).then_some(search);
-            return Ok(());
-        }
-        if let Some((message, [reading, rest @ ..])) = self.current {
-            self.search = step::evaluate(frame, &mut self.trigger, &mut self.batch, message.header.name, reading)?;
-            return self.advance(frame, message, rest);
-        }
-        let Some((_, message)) = self.messages.pop_first() else {
-            return self.batch.next_notice().map_or(Ok(()), |notice| self.trigger.fire(frame, &notice));
-        };
-        if !message.is_for(frame, &self.trigger)? {
-            return Ok(());
-        }
-        if !definition::matches_messages(&self.trigger.config) {
-            return self.advance(frame, message, &message.readings);
-        }
-        let reading = message.as_reading();
-        if definition::matches(&self.trigger.config, &reading) {
-            step::evaluate(frame, &mut self.trigger, &mut self.batch, message.header.name, &reading)?;
-        }
-        Ok(())
-    }
-
-    /// Moves on to the first of these readings that matches, or finishes the message if none does.
-    fn advance(&mut self, frame: &mut Frame<'_>, message: &'a Message, mut readings: &'a [Reading]) -> Result<()> {
-        while let [reading, rest @ ..] = readings {
-            frame.charge(frame.rules().gas.trigger_match)?;
-            if definition::matches(&self.trigger.config, reading) {
-                break;
-            }
-            readings = rest;
-        }
-        self.current = (!readings.is_empty()).then_some((message, readings));
-        Ok(())
     }
 }
 
@@ -355,23 +250,12 @@ mod tests {
             let limits = &frame.rules().limits;
             let gas = &frame.rules().gas;
             let most = limits.evaluation_gas_max / 2 - 2 * limits.trigger_load_gas_max;
-            let aside = 2 * (gas.trigger_list + gas.trigger_skip) + gas.trigger_settlement + gas.trigger_list_skip;
+            let page = 2 * Mailbox::posting_gas(frame.rules(), 0);
+            let aside =
+                2 * (gas.trigger_list + gas.trigger_skip) + page + gas.trigger_settlement + gas.trigger_list_skip;
             for (reserved, expected) in [(most, (2, aside)), (most + 1, (0, 0))] {
                 let mut evaluation = Evaluation { reserved, ..Evaluation::start(frame, &inbox)? };
                 assert_eq!((evaluation.load(frame, &inbox)?.len(), evaluation.reserved - reserved), expected);
-            }
-            Ok(())
-        });
-    }
-
-    #[test]
-    fn quota_must_cover_the_bill_and_the_minimum_balance() {
-        run(|frame| {
-            let mut evaluation = Evaluation::start(frame, &Inbox::default())?;
-            let quota = Some(frame.rules().limits.evaluation_balance_gas + 7);
-            for (gas, can_pay) in [(7, true), (8, false)] {
-                evaluation.bills.insert(Address::ZERO, Bill { balance: U256::MAX, quota, gas });
-                assert_eq!(evaluation.can_pay(frame, Address::ZERO)?, can_pay);
             }
             Ok(())
         });

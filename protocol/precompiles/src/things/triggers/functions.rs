@@ -2,16 +2,18 @@
 use super::{
     changes,
     definition::{self, DEPOSIT_CALLS},
+    failures::Counts,
     list::{Member, TriggerList, Watched},
     private,
     record::{Trigger, Watch},
-    timers,
+    resumption, timers,
 };
 use crate::{
     Frame,
     error::not_authorized,
+    semantics,
     things::{
-        IThings::{self, TriggerFault, TriggerStatus},
+        IThings::{self, SuspensionReason, TriggerFault, TriggerKind, TriggerStatus},
         Result, TRIGGER_COUNT, balances, custom,
         entry::{EntryKind, Thing},
         grants::WATCH_BIT,
@@ -43,6 +45,12 @@ pub(super) fn admit(frame: &mut Frame<'_>, config: &IThings::Trigger) -> Result<
     quotas::check_permission(frame, owner)?;
     definition::check(config, frame.rules())?;
     check_fee_cap(frame, config)?;
+    if frame.rules().features.checked_readings
+        && matches!(config.kind, TriggerKind::Threshold | TriggerKind::Sustained)
+        && semantics::is_without_numbers(frame, config.model, config.property)?
+    {
+        return Err(custom(&IThings::InvalidTrigger { fault: TriggerFault::NotNumeric }));
+    }
     let id = frame.load(THINGS_ADDRESS, TRIGGER_COUNT)?.saturating_add(U256::ONE);
     frame.store(THINGS_ADDRESS, TRIGGER_COUNT, id)?;
     Ok(id)
@@ -57,10 +65,8 @@ pub(super) fn store(frame: &mut Frame<'_>, id: U256, config: IThings::Trigger, w
 }
 
 pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::createTriggerCall) -> Result<U256> {
-    let owner = frame.call().caller;
     let config = call.trigger;
     let id = admit(frame, &config)?;
-    let names = definition::things(&config);
     // The only public messages of a private stream are its commitments, which have no mapping and no readings.
     // A trigger must ask for them, because a gateway's heartbeats would hide the silence of its devices.
     let is_on_commitments =
@@ -68,6 +74,30 @@ pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::cr
     if !is_on_commitments && private::first_stream(frame, &config)?.is_some() {
         return private::create_admitted(frame, id, config, Default::default());
     }
+    create_public(frame, id, config)?.save(frame)?;
+    Ok(id)
+}
+
+pub(in crate::things) fn create_message_trigger(
+    frame: &mut Frame<'_>,
+    call: IThings::createMessageTriggerCall,
+) -> Result<U256> {
+    let config = call.trigger;
+    let id = admit(frame, &config)?;
+    let is_on_messages = config.kind == TriggerKind::Published && config.property.is_zero() && config.maxPending == 0;
+    if !is_on_messages || private::first_stream(frame, &config)?.is_some() {
+        return Err(custom(&IThings::InvalidTrigger { fault: TriggerFault::NotOnMessages }));
+    }
+    let mut trigger = create_public(frame, id, config)?;
+    trigger.takes_messages = true;
+    trigger.save(frame)?;
+    Ok(id)
+}
+
+/// Adds an admitted trigger to the lists of its things, and starts its timer. The caller saves it.
+fn create_public(frame: &mut Frame<'_>, id: U256, config: IThings::Trigger) -> Result<Trigger> {
+    let owner = frame.call().caller;
+    let names = definition::things(&config);
     let mut watches = Vec::new();
     let mut is_on_fleet = false;
     for name in &names {
@@ -81,8 +111,7 @@ pub(in crate::things) fn create_trigger(frame: &mut Frame<'_>, call: IThings::cr
     let mut trigger = store(frame, id, config, watches)?;
     trigger.marks.skipped_seen = trigger.list_counters(frame)?.skipped;
     timers::start(frame, &mut trigger, is_on_fleet)?;
-    trigger.save(frame)?;
-    Ok(id)
+    Ok(trigger)
 }
 
 /// Adds a new trigger to a thing's list.
@@ -112,6 +141,9 @@ pub(in crate::things) fn delete_trigger(
             trigger.is_log_pending = true;
         }
         trigger.discard_queue(frame)?;
+        if frame.rules().features.owed_firings {
+            Counts::default().store(frame, &trigger)?;
+        }
     } else {
         check_thing_owner_may_delete(frame, &trigger)?;
         trigger.end_with_notice(frame)?;
@@ -148,6 +180,16 @@ pub(in crate::things) fn resume_trigger(
     let owner = trigger.owner;
     balances::fund(frame, owner, frame.call().value)?;
 
+    if frame.rules().features.owed_firings && trigger.status != TriggerStatus::Suspended {
+        if trigger.outbox.is_paused() && (trigger.is_active() || trigger.outbox.len() > 0) {
+            resumption::end_pause(frame, &mut trigger)?;
+            return Ok(IThings::resumeTriggerReturn {});
+        }
+        // Funding has resumed the trigger, which a caller that funds first cannot know.
+        if trigger.is_active() && trigger.reason == SuspensionReason::Underfunded {
+            return Ok(IThings::resumeTriggerReturn {});
+        }
+    }
     if trigger.is_active() {
         return Err(custom(&IThings::TriggerNotSuspended { triggerId: id }));
     }
@@ -158,15 +200,7 @@ pub(in crate::things) fn resume_trigger(
         return Err(not_authorized(owner));
     }
     check_fee_cap(frame, &trigger.config)?;
-
-    // Without funds for a call, the trigger would only spend its deposit on another `Suspended` notice.
-    let deposit = definition::deposit(&trigger.config, DEPOSIT_CALLS.saturating_sub(trigger.deposit_calls));
-    let needed = deposit.saturating_add(trigger.call_cost(frame)?);
-    if balances::load(frame, owner)?.0 < needed {
-        return Err(custom(&IThings::Underfunded { needed }));
-    }
-    balances::reserve(frame, owner, deposit)?;
-    trigger.deposit_calls = DEPOSIT_CALLS;
+    resumption::pay(frame, &mut trigger)?;
 
     // A suspension that has not been logged yet must precede the resumption in the logs.
     trigger.log_status(frame)?;
@@ -190,7 +224,7 @@ pub(in crate::things) fn trigger_of(
     let trigger = Trigger::load(frame, call.triggerId)?;
     Ok(IThings::triggerOfReturn {
         owner: trigger.owner,
-        status: trigger.status,
+        status: trigger.public_status(),
         firings: trigger.outbox.firings,
         pending_: trigger.outbox.len().try_into().unwrap_or(u32::MAX),
         trigger: trigger.config,

@@ -1,11 +1,18 @@
 //! [`Inbox`]: collects the messages that one call accepts, for evaluation at its end.
 use super::{definition, kinds::Reading, list::Watched, record::Trigger};
 use crate::{
-    Frame,
-    things::{Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::RecordedObservations},
+    Frame, semantics,
+    things::{
+        IThings::Firing, Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::RecordedObservations,
+    },
 };
 use alloy_primitives::B256;
-use std::collections::{BTreeMap, BTreeSet};
+use pervade_contracts::ISemantics::{self, DecodedMessage};
+use pervade_semantics::Observation;
+use std::{
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 /// A message, or the result of a request, that a thing's triggers are to evaluate.
 #[derive(Debug, Clone, Copy)]
@@ -16,6 +23,9 @@ pub(in crate::things) struct AcceptedMessage {
     pub(in crate::things) trust_level: TrustLevel,
     /// The time of the message in Unix milliseconds.
     pub(in crate::things) time_ms: u64,
+    /// The sequence number that the device has signed, or zero.
+    pub(in crate::things) sequence: u64,
+    pub(in crate::things) possible_duplicate: bool,
 }
 
 /// An accepted message with its readings, in the order of the payload.
@@ -23,6 +33,9 @@ pub(super) struct Message {
     pub(super) header: AcceptedMessage,
     model: B256,
     pub(super) readings: Vec<Reading>,
+    observations: Vec<Observation>,
+    /// The result of [`Self::as_reading`].
+    whole: OnceCell<Reading>,
 }
 
 /// The accepted messages of things that have triggers.
@@ -38,7 +51,9 @@ impl Inbox {
         self.0.push(Message {
             header,
             model: recorded.as_ref().map(|recorded| recorded.decoded.decoder.model()).unwrap_or_default(),
-            readings: recorded.map(readings_of).unwrap_or_default(),
+            observations: recorded.as_ref().map(|it| it.decoded.payload.observations.clone()).unwrap_or_default(),
+            readings: recorded.map(|it| readings_of(it, header.trust_level == TrustLevel::Device)).unwrap_or_default(),
+            whole: OnceCell::new(),
         });
     }
 
@@ -85,8 +100,9 @@ impl Inbox {
     }
 }
 
-fn readings_of(RecordedObservations { decoded, previous, present_ms }: RecordedObservations<'_>) -> Vec<Reading> {
-    let mut readings = Reading::with_accuracy(decoded.payload.observations.iter().map(Reading::from));
+fn readings_of(recorded: RecordedObservations<'_>, is_signed: bool) -> Vec<Reading> {
+    let RecordedObservations { decoded, previous, present_ms } = recorded;
+    let mut readings = Reading::of_observations(&decoded.payload.observations, is_signed);
     if let Some(mut times) = previous.map(BTreeMap::from_iter) {
         // Any reading replaces a latest value that is dated in the future, so a trigger must then store the time itself.
         let is_remembered = readings.iter().all(|reading| reading.time_ms <= present_ms);
@@ -120,6 +136,21 @@ impl Message {
 
     /// Returns the reading that stands for the whole message.
     pub(super) fn as_reading(&self) -> Reading {
-        Reading::of_message(self.header.name, self.header.time_ms)
+        *self.whole.get_or_init(|| Reading::of_all(self.header.name, self.header.time_ms, &self.readings))
+    }
+
+    /// Returns the message as a contract receives it with this firing.
+    pub(super) fn decoded(&self, firing: &Firing) -> DecodedMessage {
+        let header = &self.header;
+        DecodedMessage {
+            thing: header.name,
+            mappingId: header.mapping,
+            trustLevel: (header.trust_level as u8).try_into().unwrap_or(ISemantics::TrustLevel::None),
+            sequence: header.sequence,
+            timeMs: firing.timeMs,
+            late: firing.late,
+            possibleDuplicate: header.possible_duplicate,
+            values: self.observations.iter().cloned().map(semantics::to_abi).collect(),
+        }
     }
 }

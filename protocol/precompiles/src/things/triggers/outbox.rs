@@ -1,4 +1,5 @@
-//! A trigger's queue of firings and notices.
+//! A trigger's queue of firings and notices. Its entries are in the contract's mailbox, or in slots as version 3 has
+//! stored them:
 //!
 //! ```text
 //! Entry:
@@ -57,11 +58,35 @@ pub(super) struct Outbox {
     /// Whether the queue waits for the trigger to be resumed, or its owner cannot pay for it.
     pub(super) is_held: bool,
     pub(super) closing: Closing,
+    /// Whether the entries are in the contract's mailbox, so that `delivered` and `carried` are unused.
+    pub(super) is_mailed: bool,
 }
 
 impl Outbox {
     pub(super) fn len(&self) -> u64 {
         self.tail.saturating_sub(self.head)
+    }
+
+    /// Returns whether new entries can go to the mailbox without overtaking those that version 3 has left.
+    pub(super) fn can_be_mailed(&self) -> bool {
+        self.is_mailed || self.len() == 0
+    }
+
+    /// Returns whether no entry is delivered until the queue is reopened.
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_held && self.closing != Closing::LastCall
+    }
+
+    /// Returns whether the entry with this index, which has not been delivered, has been discarded.
+    pub(super) const fn has_discarded(&self, index: u64) -> bool {
+        index < self.head
+    }
+
+    /// Counts a new firing or notice, and returns it with its number and the firings that were dropped before it.
+    pub(super) fn number(&mut self, entry: &Firing) -> Firing {
+        self.firings = self.firings.saturating_add(is_firing(entry.kind).into());
+        let number = if is_firing(entry.kind) { self.firings } else { 0 };
+        Firing { number, dropped: std::mem::take(&mut self.dropped), ..entry.clone() }
     }
 
     /// Returns the number of entries that are notices.
@@ -95,10 +120,9 @@ impl Outbox {
     /// Appends an entry, which reports the firings that were dropped before it. Its number is assigned by
     /// [`Self::pop`]. `slot` is that of the entry at `tail`, and `watched` is the trigger's thing.
     pub(super) fn push(&mut self, frame: &mut Frame<'_>, slot: U256, watched: B256, entry: &Firing) -> Result<()> {
-        let dropped = std::mem::take(&mut self.dropped);
+        let dropped = self.number(entry).dropped;
         self.tail = self.tail.saturating_add(1);
         self.carried = self.carried.saturating_add(dropped);
-        self.firings = self.firings.saturating_add(is_firing(entry.kind).into());
         let details = pack([
             (TIME_MS, entry.timeMs),
             (DROPPED, dropped),

@@ -8,17 +8,14 @@
 //! ```
 //!
 //! The status also changes while a block is planned, so changing it emits no log. [`Trigger::log_status`] does that.
-//!
-//! # Delivery
-//! The queue is delivered with one system transaction per call. Planning only decides how many calls a trigger gets in a
-//! block. Each system transaction then takes whatever is next, because an earlier action may have deleted the trigger or
-//! withdrawn the funds.
 use super::{
     changes, cost,
     definition::{self, DEPOSIT_CALLS},
     list::{TriggerList, Watched},
-    outbox::{Closing, Outbox, is_firing},
-    pack, private, timers, to_ms,
+    mail::{Mail, PackedFiring},
+    mailbox::Mailbox,
+    outbox::{Closing, Outbox},
+    pack, private, to_ms,
 };
 use crate::{
     Frame, PrecompileError,
@@ -26,6 +23,7 @@ use crate::{
     things::{
         IThings::{self, Firing, FiringKind, SuspensionReason, TriggerKind, TriggerStatus},
         Result, TRIGGERS,
+        arrears::Arrears,
         backoff::Backoff,
         balances, custom,
         entry::Thing,
@@ -34,7 +32,7 @@ use crate::{
         queue::{self, QueueEntry, ScheduledCall},
     },
 };
-use alloy_primitives::{Address, B256, Bytes, I256, U256};
+use alloy_primitives::{Address, B256, I256, U256};
 use alloy_sol_types::SolValue;
 use pervade_chainspec::params::THINGS_ADDRESS;
 
@@ -57,6 +55,8 @@ const AWAITS_FIRST_READING: Field = Field::new(169, 1);
 const IS_RECONFIGURED: Field = Field::new(170, 1);
 const DEPOSIT: Field = Field::new(171, 2);
 const IS_PRIVATE: Field = Field::new(173, 1);
+const IS_MAILED: Field = Field::new(174, 1);
+const TAKES_MESSAGES: Field = Field::new(175, 1);
 const PLACES: [Field; 2] = [Field::new(176, 8), Field::new(184, 8)];
 const PLANNED: Field = Field::new(192, 16);
 // The outbox word.
@@ -102,7 +102,11 @@ pub(in crate::things) struct Trigger {
     pub(super) awaits_first_reading: bool,
     /// Whether the trigger has a reporter. It is then in no thing's list, and has no `watches`.
     pub(super) is_private: bool,
+    /// Whether the action receives whole messages.
+    pub(super) takes_messages: bool,
     pub(super) marks: Marks,
+    /// The new entries for the mailbox, which saving the trigger posts.
+    pub(super) unposted: Vec<Mail>,
     slot: U256,
     stored: [U256; 3],
 }
@@ -139,28 +143,6 @@ pub(super) struct Marks {
 pub(super) struct ListCounters {
     pub(super) messages: u64,
     pub(super) skipped: u64,
-}
-
-/// The source of the funds for a trigger's next call.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::things) enum Funding {
-    /// The owner's free balance pays, at most this many wei.
-    Balance(U256),
-    /// The deposit pays.
-    Deposit,
-    /// The balance may or may not suffice, depending on what the owner's earlier calls in this block cost.
-    Uncertain,
-}
-
-/// One call of an action, whose maximum gas has been paid for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::things) struct Delivery {
-    pub(in crate::things) owner: Address,
-    pub(in crate::things) input: Bytes,
-    pub(in crate::things) action_gas: u64,
-    /// The price in wei per gas.
-    pub(in crate::things) price: u64,
-    pub(in crate::things) firing: Firing,
 }
 
 /// The blob of a trigger: its configuration and the generations of its two things.
@@ -213,6 +195,12 @@ impl Trigger {
         if self.outbox.calls() == 0 && self.status == TriggerStatus::Ended {
             self.release_deposit(frame, self.deposit_calls)?;
         }
+        self.store(frame)
+    }
+
+    /// Stores the changes without scheduling a call.
+    pub(super) fn store(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        Mailbox::post(frame, self.owner, std::mem::take(&mut self.unposted))?;
         let words = self.encode();
         for ((index, word), stored) in WORDS.into_iter().zip(words).zip(self.stored) {
             if word != stored {
@@ -227,17 +215,51 @@ impl Trigger {
     pub(super) fn schedule(&mut self) -> Option<ScheduledCall> {
         let is_needed = self.outbox.calls() > self.planned && !self.is_scheduled;
         self.is_scheduled |= is_needed;
-        is_needed.then_some(ScheduledCall::Trigger(self.id))
+        is_needed.then_some(self.call())
+    }
+
+    pub(in crate::things) const fn call(&self) -> ScheduledCall {
+        ScheduledCall::Trigger(self.id)
+    }
+
+    /// Returns whether an entry of the mailbox is still in this trigger's queue.
+    pub(super) fn owns(&self, mail: &Mail) -> bool {
+        mail.trigger == self.id && !self.outbox.has_discarded(mail.index)
+    }
+
+    /// Returns whether the next call that is not planned yet delivers an entry of the mailbox.
+    pub(in crate::things) fn is_mail_next(&self) -> bool {
+        self.outbox.is_mailed && !self.outbox.is_paused() && self.outbox.len() > self.planned
     }
 
     /// Moves the deposit for a number of calls to the owner's free balance.
-    fn release_deposit(&mut self, frame: &mut Frame<'_>, calls: u64) -> Result<()> {
+    pub(super) fn release_deposit(&mut self, frame: &mut Frame<'_>, calls: u64) -> Result<()> {
         let calls = calls.min(self.deposit_calls);
         if calls == 0 {
             return Ok(());
         }
         self.deposit_calls = self.deposit_calls.saturating_sub(calls);
-        balances::release(frame, self.owner, definition::deposit(&self.config, calls), U256::ZERO)
+        let wei = definition::deposit(&self.config, calls);
+        if frame.rules().features.owed_firings && self.status != TriggerStatus::Ended {
+            Arrears::load(frame, self.owner)?.update_missing_deposits(frame, |missing| missing.saturating_add(wei))?;
+        }
+        balances::release(frame, self.owner, wei, U256::ZERO)
+    }
+
+    /// Returns the wei that it takes to refill the deposit.
+    pub(super) fn missing_deposit(&self) -> U256 {
+        let calls =
+            if self.status == TriggerStatus::Ended { 0 } else { DEPOSIT_CALLS.saturating_sub(self.deposit_calls) };
+        definition::deposit(&self.config, calls)
+    }
+
+    /// Takes the missing part of the deposit off the owner's arrears, because it is refilled or no longer needed.
+    pub(super) fn clear_missing_deposit(&self, frame: &mut Frame<'_>) -> Result<()> {
+        let wei = self.missing_deposit();
+        if !frame.rules().features.owed_firings || wei.is_zero() {
+            return Ok(());
+        }
+        Arrears::load(frame, self.owner)?.update_missing_deposits(frame, |missing| missing.saturating_sub(wei))
     }
 
     fn entry_slot(&self, frame: &mut Frame<'_>, index: u64) -> Result<U256> {
@@ -296,12 +318,15 @@ impl Trigger {
                     2 => Closing::Ended,
                     _ => Closing::LastCall,
                 },
+                is_mailed: IS_MAILED.is_set(head),
             },
             is_scheduled: IS_SCHEDULED.is_set(head),
             backoff: Backoff::from_word(head),
             planned: PLANNED.get_u64(head),
             awaits_first_reading: AWAITS_FIRST_READING.is_set(head),
             is_private,
+            takes_messages: TAKES_MESSAGES.is_set(head),
+            unposted: Vec::new(),
             marks: Marks {
                 is_reconfigured: IS_RECONFIGURED.is_set(head),
                 skipped: SKIPPED.get_u64(marks),
@@ -327,6 +352,8 @@ impl Trigger {
             (IS_RECONFIGURED, self.marks.is_reconfigured.into()),
             (DEPOSIT, self.deposit_calls),
             (IS_PRIVATE, self.is_private.into()),
+            (IS_MAILED, self.outbox.is_mailed.into()),
+            (TAKES_MESSAGES, self.takes_messages.into()),
             (PLANNED, self.planned),
         ]);
         let outbox = pack([
@@ -503,7 +530,7 @@ impl Trigger {
         Ok(())
     }
 
-    /// Suspends an active trigger.
+    /// Stops the evaluation of an active trigger.
     pub(super) fn suspend(&mut self, frame: &mut Frame<'_>, reason: SuspensionReason) -> Result<()> {
         self.marks.messages_seen = self.count_skipped(frame)?.messages;
         self.marks.missed = 0;
@@ -513,7 +540,16 @@ impl Trigger {
         self.status = TriggerStatus::Suspended;
         self.reason = reason;
         self.is_log_pending = true;
-        self.outbox.closing = Closing::Suspended;
+        if !frame.rules().features.owed_firings {
+            self.outbox.closing = Closing::Suspended;
+            return self.set_active_in_lists(frame, false);
+        }
+
+        // As an entry, the notice precedes all later firings of the contract's other triggers.
+        self.push_notice(frame, FiringKind::Suspended, reason as u64)?;
+        if reason == SuspensionReason::Underfunded {
+            Arrears::load(frame, self.owner)?.push_waiting(frame, self.id)?;
+        }
         self.set_active_in_lists(frame, false)
     }
 
@@ -533,6 +569,12 @@ impl Trigger {
         self.set_active_in_lists(frame, true)
     }
 
+    /// Ends a pause, during which the trigger has missed nothing.
+    pub(super) fn continue_delivery(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.reopen_queue(frame)?;
+        if self.is_active() { self.push_notice(frame, FiringKind::Resumed, 0) } else { Ok(()) }
+    }
+
     /// Lets the delivery of a suspended trigger's queue continue. A `Suspended` notice that has not been delivered
     /// becomes an ordinary entry, so that it precedes whatever is queued next.
     fn reopen_queue(&mut self, frame: &mut Frame<'_>) -> Result<()> {
@@ -549,6 +591,7 @@ impl Trigger {
             self.count_skipped(frame)?;
         }
         self.reopen_queue(frame)?;
+        self.clear_missing_deposit(frame)?;
         self.status = TriggerStatus::Ended;
         self.is_log_pending = false;
         self.push_deferred_notices(frame)?;
@@ -569,15 +612,26 @@ impl Trigger {
     /// Ends an active or suspended trigger against its owner's will.
     pub(super) fn end_with_notice(&mut self, frame: &mut Frame<'_>) -> Result<()> {
         self.end(frame)?;
-        self.outbox.closing = Closing::Ended;
         self.is_log_pending = true;
+        if frame.rules().features.owed_firings {
+            return self.push_notice(frame, FiringKind::Ended, 0);
+        }
+        self.outbox.closing = Closing::Ended;
         Ok(())
     }
 
-    /// Emits `TriggerSuspended` or `TriggerDeleted` if the last change of status has not been logged.
+    /// Returns the status as the contract sees it, to which a pause is a suspension.
+    pub(super) fn public_status(&self) -> TriggerStatus {
+        if self.is_active() && self.outbox.is_paused() { TriggerStatus::Suspended } else { self.status }
+    }
+
+    /// Emits the log of the current status if its last change has not been logged.
     pub(super) fn log_status(&mut self, frame: &mut Frame<'_>) -> Result<()> {
-        match (std::mem::take(&mut self.is_log_pending), self.status) {
+        match (std::mem::take(&mut self.is_log_pending), self.public_status()) {
             (false, _) => Ok(()),
+            (true, TriggerStatus::Active) => {
+                frame.emit(THINGS_ADDRESS, &IThings::TriggerResumed { triggerId: self.id })
+            }
             (true, TriggerStatus::Suspended) => {
                 frame.emit(THINGS_ADDRESS, &IThings::TriggerSuspended { triggerId: self.id, reason: self.reason })
             }
@@ -593,11 +647,28 @@ impl Trigger {
 
     /// Appends an entry to the queue.
     pub(super) fn push(&mut self, frame: &mut Frame<'_>, entry: &Firing) -> Result<()> {
+        if frame.rules().features.owed_firings && self.outbox.can_be_mailed() {
+            let numbered = self.outbox.number(entry);
+            self.post(&numbered, false);
+            return Ok(());
+        }
         let slot = self.entry_slot(frame, self.outbox.tail)?;
         self.outbox.push(frame, slot, self.config.thing, entry)
     }
 
-    /// Removes and returns the oldest entry, or `None` if the queue is empty.
+    /// Appends a firing that has been queued before, with its number. The outbox must accept mail.
+    pub(super) fn post_again(&mut self, firing: &Firing) {
+        self.post(firing, true);
+    }
+
+    fn post(&mut self, firing: &Firing, is_retry: bool) {
+        let firing = PackedFiring::new(firing, self.config.thing);
+        self.unposted.push(Mail { trigger: self.id, index: self.outbox.tail, is_retry, firing });
+        self.outbox.tail = self.outbox.tail.saturating_add(1);
+        self.outbox.is_mailed = true;
+    }
+
+    /// Removes and returns the oldest entry of a queue that is not in the mailbox, or `None` if it is empty.
     pub(super) fn pop(&mut self, frame: &mut Frame<'_>) -> Result<Option<Firing>> {
         if self.outbox.len() == 0 {
             return Ok(None);
@@ -608,7 +679,15 @@ impl Trigger {
 
     /// Does [`Outbox::discard`] for an ended trigger. The end-of-block phase then clears one entry per timer check.
     pub(super) fn discard_queue(&mut self, frame: &mut Frame<'_>) -> Result<u64> {
-        self.schedule_clearing(frame)?;
+        let unposted = std::mem::take(&mut self.unposted).len() as u64;
+        if !self.outbox.is_mailed {
+            self.schedule_clearing(frame)?;
+        } else if self.outbox.len() > unposted {
+            let mut mailbox = Mailbox::load(frame, self.owner)?;
+            mailbox.has_discarded = true;
+            mailbox.save(frame)?;
+            queue::push(frame, self.owner, QueueEntry::DiscardedMail)?;
+        }
         Ok(self.outbox.discard())
     }
 
@@ -637,7 +716,7 @@ impl Trigger {
     }
 
     /// Returns the price of a call in this block, in wei per gas.
-    fn price(&self, frame: &mut Frame<'_>) -> Result<u64> {
+    pub(super) fn price(&self, frame: &mut Frame<'_>) -> Result<u64> {
         Ok(price::of_block(frame)?.min(self.config.maxFeePerGas.try_into().unwrap_or(u64::MAX)))
     }
 
@@ -646,24 +725,10 @@ impl Trigger {
         Ok(cost(definition::call_gas(&self.config), self.price(frame)?))
     }
 
-    /// Returns how the next call that is not planned yet would be paid for, or `None` if there is no such call.
-    ///
-    /// `promised` is the maximum cost of the owner's calls that are already planned. If the owner cannot pay even
-    /// without them, the trigger stops and its next call is the notice about that.
-    pub(in crate::things) fn next_funding(&mut self, frame: &mut Frame<'_>, promised: U256) -> Result<Option<Funding>> {
-        if self.outbox.billable_calls() > self.planned {
-            let (free, _) = balances::load(frame, self.owner)?;
-            let wei = self.call_cost(frame)?;
-            if free >= promised.saturating_add(wei) {
-                return Ok(Some(Funding::Balance(wei)));
-            }
-            if !promised.is_zero() {
-                return Ok(Some(Funding::Uncertain));
-            }
-            self.hold(frame)?;
-            self.save(frame)?;
-        }
-        Ok((self.outbox.calls() > self.planned).then_some(Funding::Deposit))
+    /// Records a call that has been planned in the turn of another trigger.
+    pub(in crate::things) fn plan_call(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.planned = self.planned.saturating_add(1);
+        self.save(frame)
     }
 
     /// Records that the trigger's entry has left the queue of scheduled calls, and that `calls` calls were planned for
@@ -680,91 +745,6 @@ impl Trigger {
         if self.backoff.is_waiting(frame) && U256::from(frame.call().base_fee) <= self.max_fee() {
             self.is_scheduled = false;
             self.backoff = Backoff::default();
-        }
-    }
-
-    /// Stops the trigger without a notice, because its owner may not run scheduled calls. A suspended trigger keeps its
-    /// queue until it is resumed.
-    pub(in crate::things) fn forbid(&mut self, frame: &mut Frame<'_>) -> Result<()> {
-        match self.status {
-            TriggerStatus::Active => self.suspend(frame, SuspensionReason::NotAuthorized)?,
-            TriggerStatus::Ended => {
-                self.discard_queue(frame)?;
-            }
-            _ => {}
-        }
-        self.outbox.is_held = true;
-        self.outbox.closing = Closing::None;
-        Ok(())
-    }
-
-    /// Stops delivering the queue, because the owner cannot pay for its next call.
-    fn hold(&mut self, frame: &mut Frame<'_>) -> Result<()> {
-        match self.status {
-            TriggerStatus::Active => self.suspend(frame, SuspensionReason::Underfunded)?,
-            TriggerStatus::Ended if self.outbox.calls() == 1 => self.outbox.closing = Closing::LastCall,
-            TriggerStatus::Ended => self.outbox.closing = Closing::Ended,
-            _ => {}
-        }
-        self.outbox.is_held = true;
-        Ok(())
-    }
-
-    /// Takes the next call from the queue and debits its maximum cost. Returns `None` if no call is left.
-    pub(in crate::things) fn start_delivery(&mut self, frame: &mut Frame<'_>) -> Result<Option<Delivery>> {
-        self.planned = self.planned.saturating_sub(1);
-        let wei = self.call_cost(frame)?;
-        let mut firing = None;
-        if self.outbox.billable_calls() > 0 {
-            match balances::take(frame, self.owner, wei)? {
-                true => firing = Some(self.next_entry(frame)?),
-                false => self.hold(frame)?,
-            }
-        }
-        if firing.is_none() && self.outbox.closing != Closing::None {
-            self.release_deposit(frame, 1)?;
-            if balances::take(frame, self.owner, wei)? {
-                firing = Some(self.closing_call(frame)?);
-            }
-        }
-        self.commit(frame)?;
-        let Some(firing) = firing else { return Ok(None) };
-        let input = [self.config.action.as_slice(), &(self.id, firing.clone()).abi_encode_params()].concat().into();
-        Ok(Some(Delivery {
-            owner: self.owner,
-            input,
-            action_gas: self.action_gas(),
-            price: self.price(frame)?,
-            firing,
-        }))
-    }
-
-    /// Takes the oldest entry of the queue, or a `Dropped` notice if it is empty.
-    fn next_entry(&mut self, frame: &mut Frame<'_>) -> Result<Firing> {
-        let Some(entry) = self.pop(frame)? else {
-            let dropped = std::mem::take(&mut self.outbox.dropped);
-            return Ok(Firing { dropped, ..self.notice(frame, FiringKind::Dropped, 0) });
-        };
-        self.push_deferred_notices(frame)?;
-        if self.config.kind == TriggerKind::Every && is_firing(entry.kind) && self.status != TriggerStatus::Ended {
-            timers::schedule_next_period(frame, self)?;
-        }
-        Ok(entry)
-    }
-
-    fn closing_call(&mut self, frame: &mut Frame<'_>) -> Result<Firing> {
-        self.outbox.is_held = true;
-        match std::mem::replace(&mut self.outbox.closing, Closing::None) {
-            Closing::Suspended => {
-                let dropped = if self.outbox.len() == 0 { std::mem::take(&mut self.outbox.dropped) } else { 0 };
-                Ok(Firing { dropped, ..self.notice(frame, FiringKind::Suspended, self.reason as u64) })
-            }
-            Closing::Ended => {
-                let notices = self.outbox.notices();
-                let dropped = self.discard_queue(frame)?;
-                Ok(Firing { dropped, ..self.notice(frame, FiringKind::Ended, notices) })
-            }
-            Closing::LastCall | Closing::None => self.next_entry(frame),
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Evaluates one reading for one trigger: loads the state, runs the kind's state machine and queues the firing.
 //!
 //! A reading is *late* if it is older than the newest one of its subject. It then changes no state, and fires through
-//! [`Batch::late`] if it meets the condition.
+//! [`Batch::late`] if it meets the condition. `Published` fires for every late reading.
 //!
 //! ```text
 //! State of a subject:
+//!   Published              +0 Recent, +1 and +2 see lane.rs
 //!   Threshold, Sustained   +0 Latch
 //!   Geofence               +0 and +3 Fence, +1 and +2 see timers.rs
 //!   Silence                see timers.rs
@@ -14,7 +15,7 @@
 use super::{
     batch::Batch,
     definition,
-    kinds::{Area, Encounter, Fence, Fix, Latch, Monitor, Reading, Side},
+    kinds::{Area, Encounter, Fence, Fix, Latch, Monitor, Reading, Recent, Side},
     meetings::{self, Search},
     record::Trigger,
     timers, to_ms,
@@ -92,13 +93,39 @@ pub(super) fn next(
     reading: &Reading,
 ) -> Result<Effects> {
     Ok(match trigger.config.kind {
-        TriggerKind::Published => Some(firing_of(FiringKind::Triggered, thing, reading)).into(),
+        TriggerKind::Published => published(frame, trigger, thing, reading)?.into(),
         TriggerKind::Threshold | TriggerKind::Sustained => latch(frame, trigger, batch, thing, reading)?.into(),
         TriggerKind::Geofence => fence(frame, trigger, batch, thing, reading)?,
         TriggerKind::Colocated => meetings::colocate(frame, trigger, batch, thing, reading)?,
         TriggerKind::Encountered => encounter(frame, trigger, batch, thing, reading)?.into(),
         TriggerKind::Silence | TriggerKind::AtTime | TriggerKind::Every | TriggerKind::__Invalid => Effects::default(),
     })
+}
+
+/// Returns the firing of a `Published` trigger, unless the reading repeats a recent one.
+pub(super) fn published(
+    frame: &mut Frame<'_>,
+    trigger: &Trigger,
+    thing: B256,
+    reading: &Reading,
+) -> Result<Option<Firing>> {
+    let firing = firing_of(FiringKind::Triggered, thing, reading);
+    if !frame.rules().features.checked_readings {
+        return Ok(Some(firing));
+    }
+    let slot = state_slot(frame, trigger, thing, reading.subject)?;
+    let mut recent = Recent::from_word(frame.load(THINGS_ADDRESS, slot)?);
+    if reading.may_be_repeated && !recent.insert(reading.fingerprint(frame)?) {
+        return Ok(None);
+    }
+
+    let late = reading.event_ms < recent.newest_ms;
+    // One wrong timestamp must not make the next readings late.
+    if reading.event_ms <= latest_ms(frame) {
+        recent.newest_ms = recent.newest_ms.max(reading.event_ms);
+    }
+    frame.store(THINGS_ADDRESS, slot, recent.word())?;
+    Ok(Some(Firing { late, ..firing }))
 }
 
 pub(super) fn side_of_value(frame: &mut Frame<'_>, trigger: &Trigger, reading: &Reading) -> Result<Side> {

@@ -15,11 +15,17 @@ use crate::{
 };
 use alloy_primitives::{B256, I256, U256};
 use pervade_chainspec::{PervadeConfig, params::THINGS_ADDRESS};
+use pervade_contracts::ProtocolVersion;
 
 pub(super) const THING: Watched = Watched { name: B256::repeat_byte(1), generation: 0 };
 
 pub(super) fn run(test: impl FnOnce(&mut Frame<'_>) -> Result<()>) {
-    MemoryHost::new(PervadeConfig::new(Vec::new(), 200_000_000)).run(THINGS_ADDRESS, test).unwrap();
+    run_version(ProtocolVersion::LATEST, test);
+}
+
+fn run_version(protocol_version: ProtocolVersion, test: impl FnOnce(&mut Frame<'_>) -> Result<()>) {
+    let config = PervadeConfig { protocol_version, ..PervadeConfig::new(Vec::new(), 200_000_000) };
+    MemoryHost::new(config).run(THINGS_ADDRESS, test).unwrap();
 }
 
 /// Stores a trigger on [`THING`] whose queue is full with two entries.
@@ -44,7 +50,10 @@ pub(super) fn inbox_of(frame: &mut Frame<'_>, names: &[B256]) -> Result<Inbox> {
     for &name in names {
         let mut thing = Thing::at(frame, name)?;
         thing.set_has_triggers(frame, true)?;
-        inbox.add(AcceptedMessage { name, thing, mapping, trust_level, time_ms: 0 }, None);
+        inbox.add(
+            AcceptedMessage { name, thing, mapping, trust_level, time_ms: 0, sequence: 0, possible_duplicate: false },
+            None,
+        );
     }
     Ok(inbox)
 }
@@ -55,9 +64,9 @@ fn fire(frame: &mut Frame<'_>, trigger: &mut Trigger, times: u64) -> Result<()> 
 }
 
 #[test]
-fn every_firing_is_delivered_or_reported_once() {
+fn every_firing_in_the_slots_of_version_3_is_delivered_or_reported_once() {
     for (deliveries, lost) in [(0, 6), (1, 5), (2, 1)] {
-        run(|frame| {
+        run_version(ProtocolVersion::V3, |frame| {
             let mut trigger = create(frame, 1)?;
             fire(frame, &mut trigger, 5)?;
             trigger.pop(frame)?;
@@ -106,7 +115,8 @@ fn notices_count_only_the_growth_of_the_lists_counters() {
         list.skipped = skipped;
         list.save(frame)
     };
-    run(|frame| {
+    // Version 3 keeps the notices where this test can take them out.
+    run_version(ProtocolVersion::V3, |frame| {
         let mut trigger = create(frame, 1)?;
         trigger.marks.skipped_seen = 3;
         trigger.marks.skipped = 1;

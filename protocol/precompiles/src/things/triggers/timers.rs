@@ -1,4 +1,4 @@
-//! The timers of `AtTime`, `Every`, `Silence` and `Geofence` triggers. They are checked while a block is planned, and
+//! The timers of `AtTime`, `Every`, `Silence` and `Geofence` triggers, and of retries. They are checked while a block is planned, and
 //! need no system transaction unless the trigger fires.
 //!
 //! A timer has the trigger's ID in bits 0-63 and a subject's key in bits 64-247. Key 0 stands for the whole trigger.
@@ -12,6 +12,7 @@
 use super::{
     cost,
     kinds::{Monitor, Reading, Schedule, TimerCheck},
+    lane::Lane,
     record::Trigger,
     step::{self, firing_of},
     to_ms,
@@ -21,7 +22,9 @@ use crate::{
     slots::{Field, offset, word},
     things::{
         IThings::{Firing, FiringKind, SuspensionReason, TriggerKind, TriggerStatus},
-        Result, balances,
+        Result,
+        arrears::Arrears,
+        balances,
         entry::Thing,
         queue::{self, QueueEntry, ScheduledCall},
         uptime::Clock,
@@ -38,12 +41,17 @@ fn timer(trigger: &Trigger, key: U256) -> QueueEntry {
     QueueEntry::Timer(KEY.set(trigger.id, key))
 }
 
+/// Sets the timer of a subject key for a Unix second.
+pub(super) fn put(frame: &mut Frame<'_>, trigger: &Trigger, key: U256, time: u64) -> Result<()> {
+    wheel::put(frame, time, trigger.owner, timer(trigger, key))
+}
+
 /// Sets the first timer of a new trigger, if it needs one.
 pub(super) fn start(frame: &mut Frame<'_>, trigger: &mut Trigger, is_on_fleet: bool) -> Result<()> {
     let now = frame.call().block_timestamp;
     let from = trigger.config.startTime.max(now);
     match trigger.config.kind {
-        TriggerKind::AtTime | TriggerKind::Every => wheel::put(frame, from, trigger.owner, timer(trigger, U256::ZERO)),
+        TriggerKind::AtTime | TriggerKind::Every => put(frame, trigger, U256::ZERO, from),
         TriggerKind::Silence if !is_on_fleet => {
             trigger.awaits_first_reading = true;
             restart(frame, trigger, trigger.config.thing, first_subject(trigger), from).map(drop)
@@ -86,7 +94,7 @@ fn restart(frame: &mut Frame<'_>, trigger: &Trigger, thing: B256, subject: B256,
     let was_silent = monitor.is_silent();
     if let Some(deadline) = monitor.report(&trigger.config, thing, time) {
         store_names(frame, trigger, slot, thing, subject)?;
-        wheel::put(frame, deadline, trigger.owner, timer(trigger, key))?;
+        put(frame, trigger, key, deadline)?;
     }
     frame.store(THINGS_ADDRESS, slot, monitor.word())?;
     Ok(was_silent)
@@ -116,7 +124,7 @@ pub(super) fn await_fix(
     let key = Trigger::subject_key(frame, thing, subject)?;
     let slot = trigger.subject_slot(frame, key)?;
     store_names(frame, trigger, slot, thing, subject)?;
-    wheel::put(frame, deadline, trigger.owner, timer(trigger, key))
+    put(frame, trigger, key, deadline)
 }
 
 /// Schedules the restart of the next parked timer, if there is one.
@@ -137,14 +145,18 @@ pub(super) fn schedule_next_period(frame: &mut Frame<'_>, trigger: &mut Trigger)
         return trigger.end(frame);
     }
     frame.store(THINGS_ADDRESS, trigger.shared_slot(), next.word())?;
-    wheel::put(frame, time, trigger.owner, timer(trigger, U256::ZERO))
+    put(frame, trigger, U256::ZERO, time)
 }
 
 /// Checks an expired timer. Returns the call that the trigger needs scheduled, which takes the timer's place in the queue.
 pub(in crate::things) fn check_timer(frame: &mut Frame<'_>, timer: U256) -> Result<Option<ScheduledCall>> {
     let found = Trigger::find(frame, TRIGGER_ID.get(timer))?;
-    let Some(mut trigger) = found.filter(|trigger| trigger.status != TriggerStatus::Ended) else { return Ok(None) };
-    if trigger.config.kind == TriggerKind::Silence {
+    // A failed message is still owed after the trigger has ended.
+    let found = found.filter(|trigger| trigger.status != TriggerStatus::Ended || trigger.takes_messages);
+    let Some(mut trigger) = found else { return Ok(None) };
+    if trigger.takes_messages {
+        Lane::check_timer(frame, &mut trigger, KEY.get(timer))?;
+    } else if trigger.config.kind == TriggerKind::Silence {
         check_silence(frame, &mut trigger, KEY.get(timer))?;
     } else if trigger.config.kind == TriggerKind::Geofence {
         check_fence(frame, &mut trigger, KEY.get(timer))?;
@@ -166,7 +178,7 @@ fn waits_for_recovery(frame: &mut Frame<'_>, trigger: &Trigger, key: U256) -> Re
     let recovered_at = Clock::load(frame)?.recovered_at;
     let is_recovering = frame.call().block_timestamp < recovered_at;
     if is_recovering {
-        wheel::put(frame, recovered_at, trigger.owner, timer(trigger, key))?;
+        put(frame, trigger, key, recovered_at)?;
     }
     Ok(is_recovering)
 }
@@ -182,12 +194,8 @@ fn check_fence(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Resul
 
 fn check_silence(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Result<()> {
     trigger.catch_up(frame)?;
-    if trigger.is_active() {
-        let wei = cost(frame.rules().gas.timer_check, frame.call().base_fee);
-        match balances::take(frame, trigger.owner, wei)? {
-            true => balances::pay_beneficiary(frame, wei)?,
-            false => trigger.suspend(frame, SuspensionReason::Underfunded)?,
-        }
+    if trigger.is_active() && !pay_for_check(frame, trigger)? {
+        trigger.suspend(frame, SuspensionReason::Underfunded)?;
     }
     match (trigger.status, key.is_zero()) {
         (TriggerStatus::Active, false) => check_subject(frame, trigger, key),
@@ -195,6 +203,19 @@ fn check_silence(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Res
         (TriggerStatus::Suspended, false) => park(frame, trigger, key),
         _ => Ok(()),
     }
+}
+
+/// Pays for the check of a timer, possibly on credit. Returns `false` if the trigger's owner cannot.
+fn pay_for_check(frame: &mut Frame<'_>, trigger: &Trigger) -> Result<bool> {
+    let wei = cost(frame.rules().gas.timer_check, frame.call().base_fee);
+    if !frame.rules().features.owed_firings {
+        let is_paid = balances::take(frame, trigger.owner, wei)?;
+        return balances::pay_beneficiary(frame, if is_paid { wei } else { U256::ZERO }).map(|()| is_paid);
+    }
+    let mut arrears = Arrears::load(frame, trigger.owner)?;
+    let paid = arrears.collect(frame, wei)?;
+    balances::pay_beneficiary(frame, paid)?;
+    Ok(arrears.has_credit(frame))
 }
 
 fn park(frame: &mut Frame<'_>, trigger: &Trigger, key: U256) -> Result<()> {
@@ -224,7 +245,7 @@ fn check_subject(frame: &mut Frame<'_>, trigger: &mut Trigger, key: U256) -> Res
     frame.store(THINGS_ADDRESS, slot, monitor.word())?;
     match check {
         TimerCheck::Stop => Ok(()),
-        TimerCheck::Wait(deadline) => wheel::put(frame, deadline, trigger.owner, timer(trigger, key)),
+        TimerCheck::Wait(deadline) => put(frame, trigger, key, deadline),
         TimerCheck::Fire(deadline) => {
             let [thing, subject] = load_names(frame, trigger, slot)?;
             // Retiring an instance does not end the triggers of its fleet.

@@ -17,7 +17,7 @@ use pervade_chainspec::{
 use pervade_contracts::{
     DeviceMessage, ISemantics,
     IThings::{self, KeyType, TrustLevel},
-    Register, digest,
+    ProtocolVersion, Register, digest,
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Harness, forwarder};
 
@@ -49,17 +49,22 @@ pub struct Chain {
 
 impl Chain {
     pub fn precompile() -> Self {
-        let mut chain = Self::new();
+        Self::of_version(ProtocolVersion::LATEST)
+    }
+
+    pub fn of_version(version: ProtocolVersion) -> Self {
+        let mut chain = Self::new(version);
+        chain.ids.is_version_3 = version == ProtocolVersion::V3;
         chain.ids.mappings = [true, false].map(|falls_back| chain.define(falls_back));
         chain.register();
         chain.freeze()
     }
 
-    fn new() -> Self {
+    fn new(protocol_version: ProtocolVersion) -> Self {
         let code = forwarder(THINGS_ADDRESS, 0xf1);
         let contracts: Vec<_> = (0..TRIGGERS).map(|trigger| (consumer(trigger), &code[..])).collect();
         let [harness, prepared] = [(); 2].map(|()| {
-            let config = PervadeConfig::new(Vec::new(), 200_000_000);
+            let config = PervadeConfig { protocol_version, ..PervadeConfig::new(Vec::new(), 200_000_000) };
             let mut harness = Harness::with_code(config, &[OWNER, GATEWAY], &contracts);
             harness.evm.ctx.block.basefee = BASE_FEE;
             harness

@@ -177,6 +177,7 @@ impl Generator {
         use Comparison::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual};
         trigger.comparison = self.pick(&[Less, LessOrEqual, Equal, NotEqual, GreaterOrEqual, Greater, Greater]);
         let rule = self.pick(&[[Rule::Temperature; 8].as_slice(), &[Rule::Door, Rule::Door, Rule::Label]].concat());
+        let rule = if rule == Rule::Label && !self.ids.is_version_3 { Rule::Door } else { rule };
         let (threshold, exponent) = match rule {
             Rule::Temperature => self.pick(&[(8, 0), (80, -1), (800, -2), (8_000, -3), (7_999, -3), (1, 1), (-1, 0)]),
             _ => self.pick(&[(0, 0), (1, 0), (5, -1)]),
@@ -263,8 +264,8 @@ impl Generator {
         let may_watch = self.chance(40);
         let intervention = match self.rng.random_range(0..20) {
             _ if trigger.thing.is_zero() => Intervention::Restore(index),
-            0..6 => Intervention::Drain(index),
-            6..8 => Intervention::Revoke(index),
+            0..6 if self.ids.is_version_3 => Intervention::Drain(index),
+            0..8 => Intervention::Revoke(index),
             8 => Intervention::Delete(index),
             9..12 if trigger.thing == self.ids.fleet => {
                 Intervention::GrantOnInstance { trigger: index, instance, may_watch }

@@ -9,6 +9,9 @@ use std::sync::LazyLock;
 /// The identifiers in the world that every history starts from.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Ids {
+    /// Whether their chain has version 3, which loses firings when funds run out. `things/triggers/histories.rs` checks
+    /// later versions without funds.
+    pub is_version_3: bool,
     /// Two things outside the fleet. Only the first one has a key.
     pub things: [B256; 2],
     pub fleet: B256,

@@ -23,7 +23,10 @@ use chain::Chain;
 use generate::{Generator, KINDS};
 use history::{Ids, Operation, Outcome, Setup};
 use parking_lot::Mutex;
-use pervade_contracts::IThings::{Firing, FiringKind, Trigger, TriggerKind as Kind};
+use pervade_contracts::{
+    IThings::{Firing, FiringKind, Trigger, TriggerKind as Kind},
+    ProtocolVersion,
+};
 use std::{
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -74,8 +77,10 @@ fn assert_matches_model(name: &str, actual: &[Outcome], expected: &[Outcome], se
 /// Asserts that two splits of a history differ only in the time of delivery, in late firings and in reported losses. Returns whether there
 /// were firings to compare.
 fn assert_split_is_irrelevant(trigger: &Trigger, has_future_reading: bool, outcomes: [&Outcome; 2]) -> bool {
-    // These kinds date such a reading by its block, which differs between the splits.
-    if has_future_reading && matches!(trigger.kind, Kind::Sustained | Kind::Colocated | Kind::Encountered) {
+    // These kinds date such a reading by its block, or let its block decide whether it makes later ones late.
+    if has_future_reading
+        && matches!(trigger.kind, Kind::Published | Kind::Sustained | Kind::Colocated | Kind::Encountered)
+    {
         return false;
     }
     let counts_messages = trigger.kind == Kind::Published && trigger.property.is_zero();
@@ -83,7 +88,8 @@ fn assert_split_is_irrelevant(trigger: &Trigger, has_future_reading: bool, outco
         return false;
     }
     let [a, b] = outcomes.map(|outcome| {
-        let live = outcome.calls.iter().map(|call| &call.firing).filter(|it| it.number != 0 && !it.late);
+        let live = outcome.calls.iter().map(|call| &call.firing);
+        let live = live.filter(|it| it.number != 0 && (!it.late || trigger.kind == Kind::Published));
         let mut live = Vec::from_iter(live.map(|it| Firing { number: 0, ..it.clone() }));
         if trigger.kind == Kind::Colocated {
             live.sort_by_key(|it| (it.thing, it.subject));
@@ -131,7 +137,8 @@ impl Coverage {
         count("fires for another subject", has_thing, &|firing| firing.number != 0 && firing.subject != firing.thing);
         let is_pair = matches!(kind, Kind::Colocated | Kind::Encountered);
         let takes_backlogs = is_pair || matches!(kind, Kind::Threshold | Kind::Sustained | Kind::Geofence);
-        count("fires late", takes_backlogs, &|firing| firing.late && firing.kind == Triggered);
+        let marks_late = takes_backlogs || (kind == Kind::Published && !ids.is_version_3);
+        count("fires late", marks_late, &|firing| firing.late && firing.kind == Triggered);
         count("clears late", kind == Kind::Geofence, &|firing| firing.late && firing.kind == Cleared);
         count("reports a backlog", is_pair || matches!(kind, Kind::Threshold | Kind::Sustained), &|firing| {
             firing.kind == FiringKind::Backlog
@@ -145,7 +152,9 @@ impl Coverage {
             firing.number != 0 && firing.dropped != 0 || firing.kind == Dropped
         });
         count("overflows", matches!(kind, Kind::Threshold | Kind::Geofence), &|firing| firing.kind == Dropped);
-        count("runs out of funds", has_thing, &|firing| firing.kind == Suspended && firing.value.as_i64() == 1);
+        count("runs out of funds", has_thing && ids.is_version_3, &|firing| {
+            firing.kind == Suspended && firing.value.as_i64() == 1
+        });
         count("loses its grant", has_thing, &|firing| firing.kind == Suspended && firing.value.as_i64() == 2);
         count("misses messages", has_thing, &|firing| firing.kind == Resumed && firing.value.is_positive());
         count("is reconfigured", has_thing, &|firing| firing.kind == Reconfigured);
@@ -188,8 +197,8 @@ fn draw(seed: u64, ids: Ids) -> (Setup, [Vec<Operation>; 2], [Vec<Outcome>; 2]) 
 }
 
 /// Returns the first seeds, and one for each behavior that they lack. The search runs only the model, which is cheap.
-fn covering_seeds() -> Vec<u64> {
-    let ids = Chain::precompile().ids;
+fn covering_seeds(version: ProtocolVersion) -> Vec<u64> {
+    let ids = Chain::of_version(version).ids;
     let mut coverage = Coverage::default();
     let mut seeds = Vec::new();
     for seed in 0..5_000_u64 {
@@ -241,7 +250,7 @@ impl Checker<'_> {
 }
 
 /// Checks one history for each seed, on all cores.
-fn check(seeds: impl Iterator<Item = u64> + Send, sampling: Sampling) -> Coverage {
+fn check(version: ProtocolVersion, seeds: impl Iterator<Item = u64> + Send, sampling: Sampling) -> Coverage {
     let seeds = Mutex::new(seeds);
     let failed = Mutex::new(Vec::new());
     let coverage = Mutex::default();
@@ -249,7 +258,7 @@ fn check(seeds: impl Iterator<Item = u64> + Send, sampling: Sampling) -> Coverag
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
-                let precompile = Chain::precompile();
+                let precompile = Chain::of_version(version);
                 let mut checker = Checker { precompile, sampling, coverage: &coverage };
                 while let Some(seed) = next_seed() {
                     if catch_unwind(AssertUnwindSafe(|| checker.check(seed))).is_err() {
@@ -270,17 +279,26 @@ fn check(seeds: impl Iterator<Item = u64> + Send, sampling: Sampling) -> Coverag
 
 #[test]
 fn long_precompile_matches_the_model_in_any_split() {
-    check(covering_seeds().into_iter(), Sampling::ALL).assert_complete();
+    let version = ProtocolVersion::LATEST;
+    check(version, covering_seeds(version).into_iter(), Sampling::ALL).assert_complete();
+}
+
+#[test]
+fn long_version_3_matches_the_model_in_any_split() {
+    let version = ProtocolVersion::V3;
+    check(version, covering_seeds(version).into_iter(), Sampling::ALL).assert_complete();
 }
 
 #[test]
 fn slow_precompile_matches_the_model_in_a_hundred_thousand_histories() {
     if let Some(seed) = std::env::var("TRIGGER_SEED").ok().filter(|seed| !seed.is_empty()) {
         let seed = seed.parse().expect("the seed must be a number");
-        check(seed..seed + 1, Sampling::ALL);
+        for version in [ProtocolVersion::V3, ProtocolVersion::LATEST] {
+            check(version, seed..seed + 1, Sampling::ALL);
+        }
         return;
     }
-    let coverage = check(0..100_000, Sampling { second_split: 5 });
+    let coverage = check(ProtocolVersion::LATEST, 0..100_000, Sampling { second_split: 5 });
     coverage.0.iter().for_each(|(behavior, count)| println!("{count:>7}  {behavior}"));
     coverage.assert_complete();
 }

@@ -61,6 +61,8 @@ struct Subject {
     /// The number of those readings whose payload repeats the previous time.
     repeats: usize,
     fence: Fence,
+    /// The contents of the last readings or messages of a `Published` trigger that a source could repeat.
+    recent: VecDeque<Vec<(B256, B256, I256, u64)>>,
     /// The block time from which silence is measured.
     last_heard: Option<u64>,
     is_silent: bool,
@@ -162,12 +164,13 @@ impl Model {
         {
             return;
         }
+        let all = readings.clone();
         if t.property.is_zero() && matches!(t.kind, Kind::Published | Kind::Silence) {
             readings =
                 vec![Reading { rule: Rule::Label, subject: message.thing, value: I256::ZERO, timestamp_ms: None }];
         }
         let mut latest = BTreeMap::new();
-        for Reading { rule, subject, value, timestamp_ms } in readings {
+        for one @ Reading { rule, subject, value, timestamp_ms } in readings {
             let time_ms = timestamp_ms.unwrap_or(message.time_ms);
             let latest = latest.entry((subject, rule.property())).or_insert(self.latest((message.thing, subject)));
             self.s.previous = *latest;
@@ -191,6 +194,14 @@ impl Model {
                 let thing = message.thing;
                 let exponent = rule.exponent();
                 let reading = Firing { thing, subject, value, exponent, ..self.entry(FiringKind::Triggered, time_ms) };
+                if t.kind == Kind::Published && !self.ids.is_version_3 {
+                    self.publish(
+                        reading,
+                        message,
+                        if t.property.is_zero() { &all } else { std::slice::from_ref(&one) },
+                    );
+                    continue;
+                }
                 for firing in self.evaluate(reading, timestamp_ms.is_some()) {
                     let key = |it: &Firing| (it.kind, it.thing, it.subject);
                     let is_repeated = firing.late && self.s.late.iter().any(|it| key(it) == key(&firing));
@@ -202,6 +213,29 @@ impl Model {
                 }
             }
         }
+    }
+
+    /// Fires a `Published` trigger for readings, unless they repeat one of the last three that could be repeated.
+    fn publish(&mut self, firing: Firing, message: &Message, readings: &[Reading]) {
+        let time_of = |reading: &Reading| reading.timestamp_ms.unwrap_or(message.time_ms);
+        let time = readings.iter().map(time_of).max().unwrap_or(message.time_ms);
+        let is_ahead = self.is_ahead(time);
+        let subject = self.s.subjects.entry((firing.thing, firing.subject)).or_default();
+        let has_timestamps = !readings.is_empty() && readings.iter().all(|reading| reading.timestamp_ms.is_some());
+        if has_timestamps && message.trust != TrustLevel::Device {
+            let content =
+                Vec::from_iter(readings.iter().map(|it| (it.subject, it.rule.property(), it.value, time_of(it))));
+            if subject.recent.contains(&content) {
+                return;
+            }
+            subject.recent.push_front(content);
+            subject.recent.truncate(3);
+        }
+        let late = time < subject.watermark;
+        if !is_ahead {
+            subject.watermark = subject.watermark.max(time);
+        }
+        self.fire(Firing { late, ..firing });
     }
 
     fn end_batch(&mut self) {
@@ -365,6 +399,9 @@ impl Model {
             self.status = Status::Suspended;
             self.s.owed_suspension = Some(reason);
             self.s.missed = 0;
+            if !self.ids.is_version_3 {
+                self.queue_suspension();
+            }
         }
     }
 
@@ -423,7 +460,11 @@ impl Model {
     }
 
     fn capacity(&self) -> usize {
-        if self.t.maxPending == 0 { 1_024 } else { self.t.maxPending as usize }
+        match self.t.maxPending {
+            0 if self.ids.is_version_3 => 1_024,
+            0 => usize::MAX,
+            entries => entries as usize,
+        }
     }
 
     fn has_space(&self) -> bool {

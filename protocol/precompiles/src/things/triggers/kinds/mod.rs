@@ -9,6 +9,7 @@ mod fence;
 mod latch;
 mod limit;
 mod reading;
+mod recent;
 mod schedule;
 mod silence;
 
@@ -18,6 +19,7 @@ pub(super) use fence::Fence;
 pub(super) use latch::Latch;
 pub(super) use limit::Side;
 pub(super) use reading::{Fix, Reading};
+pub(super) use recent::Recent;
 pub(super) use schedule::Schedule;
 pub(super) use silence::{Monitor, TimerCheck};
 

@@ -2,9 +2,9 @@
 use crate::{
     Frame,
     slots::Field,
-    things::{geodesy::Position, observations::latest_ms, triggers::pack},
+    things::{Result, geodesy::Position, observations::latest_ms, triggers::pack},
 };
-use alloy_primitives::{B256, I256, U256, b256};
+use alloy_primitives::{B256, I256, Keccak256, U256, b256, keccak256};
 use pervade_semantics::{Observation, TimeSource, ValueKind};
 use std::collections::BTreeMap;
 
@@ -24,6 +24,12 @@ pub(crate) struct Reading {
     pub(crate) time_ms: u64,
     /// Whether the time comes from the payload instead of the message.
     pub(crate) has_own_time: bool,
+    /// The time that decides whether the reading is late. For a whole message, it is the newest time of its readings.
+    pub(crate) event_ms: u64,
+    /// Whether an equal reading of the same device is a repeat, because it has its own time and no sequence number.
+    pub(crate) may_be_repeated: bool,
+    /// A hash of the content that `value` does not hold, or zero.
+    pub(crate) digest: u64,
     /// The accuracy of a position in meters, or zero if the device has stated none.
     pub(crate) accuracy_meters: u32,
     /// The time of the property's latest value before this reading, or zero. It is `None` without latest values.
@@ -43,10 +49,44 @@ impl Reading {
             exponent: 0,
             time_ms,
             has_own_time: false,
+            event_ms: time_ms,
+            may_be_repeated: false,
+            digest: 0,
             accuracy_meters: 0,
             latest_ms: None,
             is_remembered: false,
         }
+    }
+
+    /// Returns the readings of a message's observations. A signed message has a sequence number.
+    pub(crate) fn of_observations(observations: &[Observation], is_signed: bool) -> Vec<Self> {
+        let readings = observations.iter().map(Self::from);
+        Self::with_accuracy(readings.map(|it| Self { may_be_repeated: it.has_own_time && !is_signed, ..it }))
+    }
+
+    /// Like [`Self::of_message`], but describes the message's readings too.
+    pub(crate) fn of_all(subject: B256, time_ms: u64, readings: &[Self]) -> Self {
+        let may_be_repeated = !readings.is_empty() && readings.iter().all(|reading| reading.may_be_repeated);
+        let mut hasher = Keccak256::new();
+        readings.iter().filter(|_| may_be_repeated).for_each(|reading| hasher.update(reading.identity()));
+        Self {
+            event_ms: readings.iter().map(|reading| reading.time_ms).max().unwrap_or(time_ms),
+            may_be_repeated,
+            digest: if may_be_repeated { low_bits(hasher.finalize()) } else { 0 },
+            ..Self::of_message(subject, time_ms)
+        }
+    }
+
+    /// Returns the bytes that a reading shares with its repeats and with no other reading.
+    fn identity(&self) -> Vec<u8> {
+        let value = self.value.to_be_bytes::<32>();
+        let [time, digest] = [self.event_ms, self.digest].map(u64::to_be_bytes);
+        [&self.subject[..], &self.property[..], &value, &self.exponent.to_be_bytes(), &time, &digest].concat()
+    }
+
+    /// Returns a nonzero hash that a reading shares with its repeats.
+    pub(crate) fn fingerprint(&self, frame: &mut Frame<'_>) -> Result<u64> {
+        Ok(low_bits(frame.keccak(&self.identity())?).max(1))
     }
 
     /// Gives each reading of one message the accuracy that the message states for its subject and time.
@@ -91,9 +131,14 @@ impl From<&Observation> for Reading {
             value: observation.number,
             exponent: observation.exponent,
             has_own_time: observation.time_source == TimeSource::Payload,
+            digest: if observation.data.is_empty() { 0 } else { low_bits(keccak256(&observation.data)) },
             ..Self::of_message(observation.subject, observation.time_ms)
         }
     }
+}
+
+fn low_bits(hash: B256) -> u64 {
+    U256::from_be_bytes(hash.0).wrapping_to()
 }
 
 const POSITION: Field = Field::new(0, 64);

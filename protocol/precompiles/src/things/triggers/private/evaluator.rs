@@ -118,10 +118,10 @@ impl Evaluator {
         if !definition::accepts(config, trust, message.mapping, message.model) {
             return Vec::new();
         }
-        let mut all = match definition::matches_messages(config) {
-            true => vec![Reading::of_message(device, readings.time_ms)],
-            false => Reading::with_accuracy(readings.observations.iter().map(Reading::from)),
-        };
+        let mut all = Reading::of_observations(&readings.observations, readings.signed.is_some());
+        if definition::matches_messages(config) {
+            all = vec![Reading::of_all(device, readings.time_ms, &all)];
+        }
         all.retain(|reading| definition::matches(config, reading));
         all
     }
