@@ -6,7 +6,7 @@ import {TriggerClient} from "../TriggerClient.sol";
 
 /// @title Announces each arrival of a container at a retailer
 /// @notice A container has arrived when it is within 50 meters of the retailer, based on signed positions that are at most a minute apart.
-/// A device's owner can switch a trigger off, so this contract moves no money. An agreement with HandoverTerms.sol pays for the delivery.
+/// A backlog can hide a meeting from this trigger, so this contract moves no money. PayOnArrival.sol finds every meeting, and pays.
 contract AssetTracking is TriggerClient {
     address public immutable owner = msg.sender;
     /// @notice One container, or a fleet of them.

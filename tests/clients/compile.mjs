@@ -52,6 +52,8 @@ const outputs = {
   'Remote.hex': hex(compile(target, 'Remote.sol').bytecode),
   'HandoverTerms.json': JSON.stringify({ abi: handover.abi, bytecode: handover.bytecode }) + '\n',
   'AssetTracking.hex': hex(compile(library, 'examples/AssetTracking.sol').bytecode),
+  'PartsOrder.hex': hex(compile(library, 'examples/PartsOrder.sol').bytecode),
+  'PayOnArrival.hex': hex(compile(library, 'examples/PayOnArrival.sol').bytecode),
   'Alarm.hex': hex(compile(library, 'examples/Alarm.sol').bytecode),
   'DeliveryBonus.hex': hex(compile(library, 'examples/DeliveryBonus.sol').bytecode),
   'Service.hex': hex(compile(library, 'Service.sol').bytecode),

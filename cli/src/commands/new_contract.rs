@@ -40,6 +40,8 @@ const CONTRACT_LIBRARY: Files = library![
     "IPrivateStreams.sol",
     "ISemantics.sol",
     "IThings.sol",
+    "MessageClient.sol",
+    "NumberedClient.sol",
     "PervasiveContract.sol",
     "SemanticClient.sol",
     "Service.sol",

@@ -38,7 +38,7 @@ use pervade_chainspec::{PervadeConfig, params::THINGS_ADDRESS};
 use pervade_contracts::{
     DeviceMessage,
     IThings::{self, Comparison, TriggerKind},
-    Register, digest, thing_name,
+    ProtocolVersion, Register, digest, thing_name,
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, INITIAL_BALANCE, forwarder};
 
@@ -143,9 +143,13 @@ impl Device {
 }
 
 pub(super) fn harness() -> Harness {
+    harness_of(ProtocolVersion::LATEST)
+}
+
+pub(super) fn harness_of(protocol_version: ProtocolVersion) -> Harness {
     let code = forwarder(THINGS_ADDRESS, 0xf1);
     Harness::with_code(
-        PervadeConfig::new(Vec::new(), 200_000_000),
+        PervadeConfig { protocol_version, ..PervadeConfig::new(Vec::new(), 200_000_000) },
         &[OWNER, OTHER, RELAYER],
         &[(CONTRACT, &code), (OTHER_CONTRACT, &code)],
     )

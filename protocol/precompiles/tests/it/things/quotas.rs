@@ -152,7 +152,7 @@ fn raising_a_small_quota_frees_the_backlog_in_the_next_period() {
         let parameter = (B256::right_padding_from(b"quotaGas"), U256::from(gas)).abi_encode_params();
         govern(&mut harness, IGovernance::Action::SetParameter, parameter);
         harness.start_block(limits.quota_period_seconds);
-        harness.as_protocol(THINGS_ADDRESS, |frame| plan(frame, 1 << 40)).unwrap().len()
+        run_scheduled(&mut harness, limits.callback_gas_max.into()).len()
     });
     // The smallest quota pays for one of the 100 calls, and the default one for the rest.
     assert_eq!(calls, [1, 99]);

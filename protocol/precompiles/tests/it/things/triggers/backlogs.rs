@@ -190,7 +190,7 @@ fn late_position_that_matches_the_partners_newest_one_fires_late() {
 }
 
 #[test]
-fn trigger_that_ends_without_funds_counts_the_notices_that_it_discards() {
+fn trigger_that_ends_without_funds_keeps_its_firings_and_notices() {
     let (mut world, [container, retailer]) = colocation(false, 10);
     world.move_to(retailer, 100, 10.0, 10.0);
     for second in [10, 20, 100] {
@@ -198,8 +198,12 @@ fn trigger_that_ends_without_funds_counts_the_notices_that_it_discards() {
     }
     world.send(OWNER, &IThings::deleteTriggerCall { triggerId: U256::ONE });
     world.leave_funds(0);
-    let calls = Vec::from_iter(world.deliver().iter().map(|it| (it.kind, it.dropped, it.value)));
-    assert_eq!(calls, [(FiringKind::Ended, 1, int(2))]);
+    assert_eq!(kinds(&world.deliver()), [FiringKind::Suspended]);
+    world.fund(CONTRACT, FUNDS);
+    assert_eq!(
+        kinds(&world.wait(0)),
+        [FiringKind::Backlog, FiringKind::Backlog, FiringKind::Triggered, FiringKind::Ended]
+    );
 }
 
 /// Sends one warm reading per minute to a `Sustained` trigger of three minutes, each dated this many seconds after its

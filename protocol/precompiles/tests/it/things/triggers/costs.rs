@@ -77,11 +77,11 @@ fn relaying_contract_advances_the_gas_and_is_reimbursed() {
 
 #[test]
 fn expensive_triggers_cannot_take_the_budget_of_a_cheap_one() {
-    let mut world = World::new();
+    let mut world = World::recording(ProtocolVersion::LATEST);
     for _ in 0..32 {
         world.send(
             OTHER_CONTRACT,
-            &IThings::createTriggerCall { trigger: world.on_temperature(TriggerKind::Published) },
+            &IThings::createMessageTriggerCall { trigger: world.on_thing(TriggerKind::Published) },
         );
     }
     let cheap = world.create(world.on_temperature(TriggerKind::Threshold));
@@ -221,11 +221,12 @@ fn caller_that_advances_the_gas_fails_instead_of_skipping() {
     let thing = world.thing;
     world.send(OWNER, &IThings::assignGatewaysCall { thing, gateways: vec![OTHER_CONTRACT] });
     for _ in 0..32 {
-        world.create(world.on_temperature(TriggerKind::Published));
+        world.watch_messages(thing);
     }
     world.harness.gas_limit = 2 * Rules::LATEST.limits.evaluation_gas_max;
-    let mut relay = |count| {
-        let messages = vec![world.temperatures(thing, thing, &[(1, 4)]); count];
+    let mut relay = |count: u64| {
+        let messages =
+            Vec::from_iter((count..2 * count).map(|second| world.temperatures(thing, thing, &[(second, 4)])));
         world.try_send(OTHER_CONTRACT, &IThings::publishBatchCall { messages }).is_ok()
     };
     assert_eq!([relay(20), relay(100)], [true, false]);

@@ -10,7 +10,10 @@ fn summary(firings: &[Firing]) -> Vec<(FiringKind, u64, u64)> {
 
 /// Creates a world with a trigger that fires on every temperature.
 fn published(max_pending: u32) -> (World, U256) {
-    let mut world = World::new();
+    published_in(World::new(), max_pending)
+}
+
+fn published_in(mut world: World, max_pending: u32) -> (World, U256) {
     let id = world.create(Trigger { maxPending: max_pending, ..world.on_temperature(TriggerKind::Published) });
     (world, id)
 }
@@ -22,12 +25,12 @@ fn reconfigure(world: &mut World) {
 #[test]
 fn overflow_is_reported_with_the_next_entry_or_in_a_notice() {
     let (mut world, _) = published(2);
-    world.report(&[(1, 1); 5]);
+    world.report_new(5);
     assert_eq!(summary(&world.deliver()), [(Triggered, 1, 0), (Triggered, 2, 0), (Dropped, 0, 3)]);
-    world.report(&[(1, 1); 4]);
+    world.report_new(4);
     world.harness.system_gas = 624_000;
     assert_eq!(summary(&world.deliver()), [(Triggered, 3, 0)]);
-    world.report(&[(1, 1)]);
+    world.report_new(1);
     world.harness.system_gas = u64::MAX;
     assert_eq!(summary(&world.deliver()), [(Triggered, 4, 0), (Triggered, 5, 2)]);
     assert!(world.is_idle());
@@ -46,9 +49,9 @@ fn notices_that_find_the_queue_full_are_merged() {
 #[test]
 fn payers_take_turns_within_a_block() {
     let (mut world, _) = published(0);
-    world.report(&[(1, 1); 3]);
+    world.report_new(3);
     world.send(OTHER_CONTRACT, &IThings::createTriggerCall { trigger: world.on_temperature(TriggerKind::Published) });
-    world.report(&[(1, 1); 2]);
+    world.report_new(2);
     assert_eq!(run_scheduled(&mut world.harness), [1, 2, 1, 2, 1, 1, 1]);
 }
 
@@ -58,7 +61,7 @@ fn action_that_deletes_its_trigger_is_the_last_and_has_its_own_number() {
     // The contract forwards the call to the precompile, which ignores the second argument.
     let action = IThings::deleteTriggerCall::SELECTOR.into();
     world.create(Trigger { action, ..world.on_temperature(TriggerKind::Published) });
-    world.report(&[(1, 1); 3]);
+    world.report_new(3);
     let fired = events::<IThings::Triggered>(&world.harness.run_scheduled_calls());
     assert_eq!(fired.iter().map(|event| (event.firing.number, event.succeeded)).collect::<Vec<_>>(), [(1, true)]);
     // One more block clears the discarded entries.
@@ -67,8 +70,8 @@ fn action_that_deletes_its_trigger_is_the_last_and_has_its_own_number() {
 }
 
 #[test]
-fn evaluation_needs_a_minimum_balance_and_resumption_counts_the_missed_messages() {
-    let mut world = World::new();
+fn evaluation_in_version_3_needs_a_minimum_balance_and_resumption_counts_the_missed_messages() {
+    let mut world = World::version_3();
     let id = world.create(world.on_temperature(TriggerKind::Threshold));
     world.leave_funds(600_000 * BASE_FEE);
     world.report(&[(1, 4)]);
@@ -104,12 +107,12 @@ fn firings_are_delivered_as_far_as_the_balance_allows_and_the_rest_wait() {
     assert_eq!(events::<IThings::TriggerSuspended>(&logs).len(), 1);
     assert_eq!(events::<IThings::Triggered>(&logs)[0].firing.kind, Suspended);
     reconfigure(&mut world);
-    assert!(world.is_idle());
+    assert!(world.wait(0).is_empty() && world.is_idle());
     world.fund(CONTRACT, FUNDS);
     world.resume(id);
     assert_eq!(
         summary(&world.deliver()),
-        [(Triggered, 2, 0), (Triggered, 3, 0), (Resumed, 0, 0), (Reconfigured, 0, 0)]
+        [(Triggered, 2, 0), (Triggered, 3, 0), (Reconfigured, 0, 0), (Resumed, 0, 0)]
     );
 }
 
@@ -178,11 +181,11 @@ fn every_change_by_the_things_owner_is_reported() {
 }
 
 #[test]
-fn deletion_by_the_things_owner_delivers_the_queue_or_counts_it() {
-    for is_funded in [true, false] {
-        let (mut world, id) = published(2);
+fn deletion_by_the_things_owner_delivers_the_queue_or_in_version_3_counts_it() {
+    for (world, is_funded) in [(World::new(), true), (World::version_3(), true), (World::version_3(), false)] {
+        let (mut world, id) = published_in(world, 2);
         let delete = IThings::deleteTriggerCall { triggerId: id };
-        world.report(&[(1, 1); 3]);
+        world.report_new(3);
         world.assert_reverts(OTHER, &delete, &NotAuthorized { caller: OTHER });
         world.send(OWNER, &delete);
         world.assert_reverts(OWNER, &delete, &IThings::TriggerEnded { triggerId: id });
@@ -218,7 +221,7 @@ fn deposit_pays_for_the_last_firing() {
 
 #[test]
 fn suspended_silence_trigger_parks_its_timers_and_restarts_them() {
-    let mut world = World::new();
+    let mut world = World::version_3();
     let id = world.create(Trigger { duration: 60, ..world.on_temperature(TriggerKind::Silence) });
     let subjects = [1, 2, 3].map(B256::repeat_byte);
     world.publish(subjects.map(|subject| world.temperatures(world.thing, subject, &[(1, 4)])).to_vec());
@@ -289,10 +292,10 @@ fn notice_does_not_start_another_period() {
 }
 
 #[test]
-fn suspension_reports_dropped_firings_only_after_the_whole_queue() {
+fn suspension_in_version_3_reports_dropped_firings_only_after_the_whole_queue() {
     for (wei, calls) in [(9 * CALL_WEI, vec![(Triggered, 1, 0), (Suspended, 0, 2)]), (0, vec![(Suspended, 0, 0)])] {
-        let (mut world, _) = published(1);
-        world.report(&[(1, 1); 3]);
+        let (mut world, _) = published_in(World::version_3(), 1);
+        world.report_new(3);
         world.grant(world.thing, CONTRACT, 0);
         world.leave_funds(wei);
         assert_eq!(summary(&world.deliver()), calls);

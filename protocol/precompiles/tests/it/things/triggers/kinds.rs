@@ -70,7 +70,8 @@ fn threshold_supports_every_comparison() {
 
 #[test]
 fn filters_select_readings() {
-    let mut world = World::new();
+    // Later versions refuse the threshold on a position.
+    let mut world = World::version_3();
     let thing = world.thing;
     let other = B256::repeat_byte(7);
     let all = world.on_temperature(TriggerKind::Published);

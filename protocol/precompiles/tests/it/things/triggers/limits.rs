@@ -121,7 +121,9 @@ fn accounts_share_the_places_on_a_thing_and_suspended_triggers_keep_theirs() {
     world.resume(U256::ONE);
     world.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: U256::from(3) });
     assert_eq!(fill(&mut world, contracts[7].0), 1);
-    world.deliver();
+    while !world.is_idle() {
+        world.deliver();
+    }
     world.report(&[]);
     // The other accounts have 32 triggers, and have gained the deleted one's place. Only one of the first account's
     // triggers was resumed.
@@ -129,8 +131,8 @@ fn accounts_share_the_places_on_a_thing_and_suspended_triggers_keep_theirs() {
 }
 
 #[test]
-fn default_queue_holds_1024_firings() {
-    let mut world = World::new();
+fn default_queue_of_version_3_holds_1024_firings() {
+    let mut world = World::version_3();
     let id = world.create(world.on_thing(Published));
     for count in [256, 256, 256, 256, 1] {
         world.publish(vec![
@@ -139,7 +141,7 @@ fn default_queue_holds_1024_firings() {
         ]);
     }
     let found = world.send(OTHER, &IThings::triggerOfCall { triggerId: id });
-    assert_eq!((found.firings, found.pending_), (1_024, Rules::LATEST.limits.pending_firings_default));
+    assert_eq!((found.firings, found.pending_), (1_024, Rules::V3.limits.pending_firings_default));
 }
 
 #[test]

@@ -6,12 +6,17 @@ mod costs;
 mod counts;
 mod delivery;
 mod fleets;
+mod histories;
 mod kinds;
 mod large_fleets;
 mod limits;
+mod messages;
+mod owed;
+mod payments;
 mod planning;
 mod private;
 mod quotas;
+mod recording;
 mod strays;
 mod yards;
 
@@ -24,6 +29,7 @@ use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     ISemantics::{self, ValueKind},
     IThings::{self, Firing, FiringKind, Trigger, TriggerKind, TriggerStatus, TrustLevel},
+    ProtocolVersion,
 };
 use pervade_evm_ext::test_utils::{Failure, Harness, START};
 use pervade_precompiles::things::next_due_time;
@@ -99,6 +105,8 @@ struct World {
     model: B256,
     mapping: B256,
     thing: B256,
+    /// The time of the last reading of [`Self::report_new`], in seconds after [`EPOCH`].
+    second: u64,
 }
 
 impl World {
@@ -106,11 +114,16 @@ impl World {
         Self::on(harness())
     }
 
+    /// Returns a world with the rules of version 3, which stop a trigger as soon as its contract's funds run out.
+    fn version_3() -> Self {
+        Self::on(super::harness_of(ProtocolVersion::V3))
+    }
+
     fn on(mut harness: Harness) -> Self {
         harness.evm.ctx.block.basefee = BASE_FEE;
         let thing = sensor(&mut harness, &[RELAYER], TrustLevel::Gateway);
         let model = define_model(&mut harness, TEMPERATURE, -2);
-        let mut world = Self { harness, model, mapping: B256::ZERO, thing };
+        let mut world = Self { harness, model, mapping: B256::ZERO, thing, second: 0 };
         world.mapping = world.define_mapping(PROGRAM);
         for contract in [CONTRACT, OTHER_CONTRACT] {
             world.grant(thing, contract, WATCH);
@@ -237,6 +250,14 @@ impl World {
     #[track_caller]
     fn report(&mut self, readings: &[(u64, i64)]) {
         self.report_of(self.thing, readings);
+    }
+
+    /// Publishes one message with this many temperatures, none of which repeats an earlier one of this function.
+    #[track_caller]
+    fn report_new(&mut self, count: u64) {
+        let readings = Vec::from_iter((1..=count).map(|number| (self.second + number, 1)));
+        self.second += count;
+        self.report(&readings);
     }
 
     #[track_caller]

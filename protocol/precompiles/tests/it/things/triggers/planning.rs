@@ -1,11 +1,13 @@
 //! The limits on the calls that one block runs or skips.
 use super::*;
 use pervade_contracts::Rules;
-use pervade_precompiles::things::plan;
 
 /// Returns a world with one due trigger for each gas limit.
 fn with_due(action_gas: impl IntoIterator<Item = u32>) -> World {
-    let mut world = World::new();
+    with_due_in(World::new(), action_gas)
+}
+
+fn with_due_in(mut world: World, action_gas: impl IntoIterator<Item = u32>) -> World {
     let hourly = Trigger { startTime: START, interval: 3_600, ..trigger(TriggerKind::Every) };
     for gas in action_gas {
         let trigger = Trigger { actionGas: gas, maxFeePerGas: BASE_FEE.into(), ..hourly.clone() };
@@ -14,25 +16,29 @@ fn with_due(action_gas: impl IntoIterator<Item = u32>) -> World {
     world
 }
 
-/// Starts a block in the same second, and returns the number of calls that it plans with ample gas.
+/// Starts a block in the same second, and returns the number of calls that it makes with ample gas.
 fn planned(world: &mut World, base_fee: u64) -> usize {
     world.harness.evm.ctx.block.basefee = base_fee;
     world.harness.start_block(0);
-    world.harness.as_protocol(THINGS_ADDRESS, |frame| plan(frame, 1 << 40)).unwrap().len()
+    world.deliver().len()
 }
 
 #[test]
 fn a_block_postpones_a_bounded_number_of_calls() {
-    let mut world = with_due(vec![100_000; Rules::LATEST.limits.skipped_calls_max + 1]);
-    assert_eq!([BASE_FEE + 1, BASE_FEE].map(|base_fee| planned(&mut world, base_fee)), [0, 1]);
+    // One trigger that has not been postponed earns the turns for all earlier calls of its contract.
+    let most = Rules::LATEST.limits.skipped_calls_max;
+    for (triggers, calls) in [(most, 0), (most + 1, most + 1)] {
+        let mut world = with_due(vec![100_000; triggers]);
+        assert_eq!([BASE_FEE + 1, BASE_FEE].map(|base_fee| planned(&mut world, base_fee)), [0, calls]);
+    }
 }
 
 #[test]
 fn a_call_whose_funds_are_promised_to_another_counts_as_skipped() {
     let most = Rules::LATEST.limits.skipped_calls_max;
     for (skipped, calls) in [(most - 1, 2), (most, 1)] {
-        // The funds cover the first call and the cheaper last one.
-        let mut world = with_due(std::iter::repeat_n(100_000, 1 + skipped).chain([90_000]));
+        // The funds cover the first call and the cheaper last one, which only version 3 lets overtake the others.
+        let mut world = with_due_in(World::version_3(), std::iter::repeat_n(100_000, 1 + skipped).chain([90_000]));
         world.leave_funds(2 * CALL_WEI - 1);
         assert_eq!(planned(&mut world, BASE_FEE), calls, "{skipped}");
     }
@@ -72,7 +78,7 @@ fn a_message_wakes_a_postponed_action_once_it_can_pay() {
     for (base_fee, calls) in [(BASE_FEE + 1, 0), (BASE_FEE + 1, 0), (BASE_FEE, 3), (BASE_FEE + 1, 0)] {
         world.harness.evm.ctx.block.basefee = base_fee;
         world.harness.start_block(1);
-        world.report(&[(1, 1)]);
+        world.report_new(1);
         assert_eq!(world.deliver().len(), calls);
     }
     // The timer of the first postponement has no effect on the second.

@@ -10,13 +10,18 @@ use pervade_chainspec::{
 use pervade_contracts::{
     IGovernance::Action,
     IThings::{self, TriggerKind, TriggerStatus},
-    Rules,
+    ProtocolVersion, Rules,
 };
 use pervade_evm_ext::test_utils::{Harness, forwarder};
 use pervade_precompiles::things::evaluation_gas;
 
 pub(super) fn world_with_free_gas() -> World {
+    free_world_of(ProtocolVersion::LATEST)
+}
+
+fn free_world_of(version: ProtocolVersion) -> World {
     let mut chain = chain(PermissionRule::Off, 0);
+    chain.protocol_version = version;
     let code = forwarder(THINGS_ADDRESS, 0xf1);
     chain.base_fee = BaseFeeRule::Zero;
     let contracts = [(CONTRACT, &code[..]), (OTHER_CONTRACT, &code[..])];
@@ -49,8 +54,20 @@ fn trigger_of_an_expelled_member_is_suspended_before_any_call_is_due() {
 }
 
 #[test]
-fn trigger_is_suspended_when_evaluation_has_used_up_the_quota() {
+fn trigger_is_evaluated_on_credit_beyond_the_quota() {
     let mut world = world_with_free_gas();
+    set_least_quota(&mut world);
+    let id = world.create(world.on_thing(TriggerKind::Published));
+    let mut used = 0;
+    while used < 2 * Rules::LATEST.limits.quota_gas_min {
+        used += publish(&mut world);
+        assert_eq!(world.status(id), TriggerStatus::Active);
+    }
+}
+
+#[test]
+fn trigger_of_version_3_is_suspended_when_evaluation_has_used_up_the_quota() {
+    let mut world = free_world_of(ProtocolVersion::V3);
     set_least_quota(&mut world);
     let id = world.create(world.on_thing(TriggerKind::Published));
     let mut used = 0;

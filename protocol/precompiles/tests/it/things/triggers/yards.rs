@@ -17,7 +17,10 @@ struct Yard {
 
 impl Yard {
     fn new(places: &[(f64, f64)]) -> Self {
-        let mut world = World::new();
+        Self::on(World::new(), places)
+    }
+
+    fn on(mut world: World, places: &[(f64, f64)]) -> Self {
         let (fleet, _) = world.fleet();
         let base = world.on_thing(TriggerKind::Colocated);
         world.create(Trigger { thing: fleet, otherThing: world.thing, radiusMeters: 50, interval: AGE, ..base });
@@ -138,7 +141,8 @@ fn only_containers_nearby_add_to_the_gas_of_a_position() {
 
 #[test]
 fn long_search_stops_with_a_notice_when_the_balance_or_the_budget_is_used_up() {
-    let mut yard = Yard::new(&[(10.0, 10.0); 20]);
+    // Later versions continue on credit.
+    let mut yard = Yard::on(World::version_3(), &[(10.0, 10.0); 20]);
     yard.world.leave_funds(2 * Rules::LATEST.limits.evaluation_balance_gas * BASE_FEE);
     yard.drive(1, 10.0, 10.0);
     assert!(yard.world.balance(CONTRACT).0 > 0, "no step costs more than the balance must cover");
@@ -147,8 +151,9 @@ fn long_search_stops_with_a_notice_when_the_balance_or_the_budget_is_used_up() {
     let notices = Vec::from_iter(yard.calls().iter().filter(|it| it.number == 0).map(|it| (it.kind, it.value)));
     assert_eq!(notices, [(Suspended, int(1)), (Resumed, int(1))]);
 
-    // Each meeting fills more than five new slots, at 22,100 gas each.
-    let mut yard = Yard::new(&[(10.0, 10.0); 600]);
+    // Each meeting costs more than 40,000 gas.
+    let mut yard = Yard::new(&vec![(10.0, 10.0); 1_600]);
     yard.drive(1, 10.0, 10.0);
-    assert_eq!(yard.calls().last().map(|it| (it.kind, it.value)), Some((Skipped, int(1))));
+    let calls = events::<IThings::Triggered>(&yard.world.run_until_idle());
+    assert_eq!(calls.last().map(|it| (it.firing.kind, it.firing.value)), Some((Skipped, int(1))));
 }

@@ -51,7 +51,10 @@ fn either_thing_of_a_pair_can_be_public_and_needs_its_own_grant() {
         fleet.grant(public, CONTRACT, 0);
         fleet.assert_reverts(CONTRACT, &create, &NotAuthorized { caller: CONTRACT });
         fleet.send(OWNER, &report(id, 1, 2, &[public]));
-        assert_eq!(kinds(&fleet.deliver()), [FiringKind::Triggered, FiringKind::Triggered, FiringKind::Suspended]);
+        assert_eq!(
+            kinds(&fleet.deliver()),
+            [FiringKind::Triggered, FiringKind::Triggered, FiringKind::Suspended, FiringKind::Dropped]
+        );
         fleet.send(CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
     }
 }
@@ -90,7 +93,10 @@ fn the_owner_can_suspend_or_end_a_trigger() {
     assert_eq!(kinds(&fleet.deliver()), [FiringKind::Ended]);
     fleet.grant(thing, CONTRACT, 0);
     fleet.send(OTHER, &report(id, 0, 1, &[TRUCK]));
-    assert_eq!(Vec::from_iter(fleet.deliver().iter().map(|it| (it.kind, it.dropped))), [(FiringKind::Suspended, 1)]);
+    assert_eq!(
+        Vec::from_iter(fleet.deliver().iter().map(|it| (it.kind, it.dropped))),
+        [(FiringKind::Suspended, 0), (FiringKind::Dropped, 1)]
+    );
     fleet.grant(thing, CONTRACT, 0b1000);
     fleet.resume(id);
     fleet.send(OTHER, &report(id, 1, 2, &[TRUCK]));
