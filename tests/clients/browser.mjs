@@ -64,7 +64,7 @@ await step('displays the values, readings, positions, grants and triggers of a t
   await page.locator('.chart canvas').waitFor();
   await page.locator('.map .marker.last').waitFor();
   await shows(page, 'may read, write, invoke, watch');
-  await shows(page, 'are within 50 m');
+  await shows(page, 'publishes a message');
   await shows(page, 'readings, the newest in block');
   await page.getByText('Show as table').click();
   await page.getByRole('columnheader', { name: 'temperature' }).waitFor();

@@ -1,20 +1,25 @@
-//! The asset tracking story. When a container meets the retailer, a trigger announces it and an agreement pays.
-use crate::{
-    agreement::DemoAgreement,
-    network::{DemoNetwork, WAIT, ether},
-};
-use alloy_primitives::B256;
-use alloy_sol_types::SolValue;
-use eyre::ensure;
-use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_client::rpc_types::PeriodStage;
-use pervade_contracts::IThings;
+//! The asset tracking story. When a container meets the retailer, a contract pays the supplier by itself.
+use crate::network::{DemoNetwork, WAIT, ether};
+use alloy_primitives::{Address, B256, U256};
+use alloy_sol_types::{SolValue, sol};
 use pervade_tests::{
-    gateway::{IAssetTracking, SimulatedDevice, now_ms},
+    gateway::{SimulatedDevice, now_ms},
     journey::abi::ISemantics::Format,
 };
 use serde_json::{Value, json};
 
+sol! {
+    /// The functions of `contracts/examples/PayOnArrival.sol` that the story calls.
+    interface IPayOnArrival {
+        function start(bytes32 mappingId) external payable;
+        function isPaid() external view returns (bool);
+        function triggers(uint256 index) external view returns (uint256);
+    }
+}
+
+const SUPPLIER: Address = Address::repeat_byte(0x47);
+/// The price of the delivery, in ether.
+const PRICE: u64 = 3;
 const CONTAINER: &str = "container-4711";
 const RETAILER: &str = "retailer-berlin";
 /// The route from the port of Hamburg to Berlin, as latitudes and longitudes.
@@ -56,15 +61,15 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
     network.register(&container, CONTAINER, about).await?;
     let about = json!({ "title": "Retailer, Berlin", "description": "The retailer's loading ramp." });
     network.register(&retailer, RETAILER, about).await?;
-    let code = include_str!("../../../tests/contracts/AssetTracking.hex");
-    let watcher = network.owner.deploy(code, (container.id(), retailer.id()).abi_encode_params(), ether(0)).await?;
+    let code = include_str!("../../../tests/contracts/PayOnArrival.hex");
+    let arguments = (SUPPLIER, container.id(), retailer.id(), now_ms() / 1_000 + 86_400).abi_encode_params();
+    let before = network.owner.balance(SUPPLIER).await?;
+    let contract = network.owner.deploy(code, arguments, ether(PRICE)).await?;
     for device in [&container, &retailer] {
-        device.grant(&mut network.owner, watcher).await?;
+        device.grant(&mut network.owner, contract).await?;
     }
-    network.owner.call(watcher, &IAssetTracking::armCall {}, ether(1)).await?;
-    let offer = offer([container.id(), retailer.id()], positions)?;
-    let agreement = DemoAgreement::sign(network, offer, &["unknown-terms", "unverified-source", "no-referee"]).await?;
-    network.narrate("A customer puts 3 ether in escrow, to be paid when the container reaches the retailer.").await?;
+    network.owner.call(contract, &IPayOnArrival::startCall { mappingId: positions }, ether(1)).await?;
+    network.narrate("A contract holds 3 ether, to be paid when the container reaches the retailer.").await?;
 
     let started = now_ms() - POSITION_MS * ROUTE.len() as u64;
     let mut messages = Vec::new();
@@ -81,36 +86,22 @@ pub(crate) async fn run(network: &mut DemoNetwork) -> eyre::Result<()> {
         .narrate("The container leaves Hamburg and publishes signed positions and temperatures. Nothing is paid yet.")
         .await?;
     network.print_link(&format!("history/{}", container.id()));
-    let bill = agreement.bill(|_| true).await?;
-    ensure!(bill.amounts.due.parse() == Ok(0.0), "something is due before the arrival: {bill:?}");
+    network.ensure_earned(SUPPLIER, before, 0).await?;
 
-    network.deliver(&retailer, RETAILER, 1, &[at(&retailer, 1, now_ms(), positions, RAMP.0, RAMP.1)]).await?;
+    // The container is offline at the ramp. Like many trackers, it then sends its live position before the stored one.
+    let met_ms = now_ms() + 2_000;
+    network.deliver(&retailer, RETAILER, 1, &[at(&retailer, 1, met_ms, positions, RAMP.0, RAMP.1)]).await?;
+    let live = at(&container, 51, met_ms + 20_000, positions, RAMP.0 + 0.002, RAMP.1);
+    let stored = at(&container, 50, met_ms, positions, RAMP.0 + 0.0001, RAMP.1);
+    network.deliver(&container, CONTAINER, 50, &[live, stored]).await?;
+    network.owner.wait_for(contract, &IPayOnArrival::isPaidCall {}, WAIT, |is_paid| *is_paid).await?;
+    network.ensure_earned(SUPPLIER, before, PRICE).await?;
     network
-        .deliver(&container, CONTAINER, 50, &[at(&container, 50, now_ms(), positions, RAMP.0 + 0.0001, RAMP.1)])
+        .narrate("The container's backlog shows it within 50 meters of the retailer, and the contract pays 3 ether.")
         .await?;
-    let trigger = network.owner.view(watcher, &IAssetTracking::triggerCall {}).await?;
-    let query = IThings::triggerOfCall { triggerId: trigger };
-    network.owner.wait_for(THINGS_ADDRESS, &query, WAIT, |found| found.firings == 1).await?;
-    network.narrate("The container is within 50 meters of the retailer, and a trigger announces it.").await?;
+    let trigger = network.owner.view(contract, &IPayOnArrival::triggersCall { index: U256::ZERO }).await?;
     network.print_link(&format!("trigger/{trigger}"));
-
-    let bill = agreement.bill(|bill| bill.stage == PeriodStage::Settled).await?;
-    ensure!(bill.amounts.due.parse() == Ok(3.0), "the escrow did not pay the price: {bill:?}");
-    network.narrate("The nodes of both parties find the meeting in the readings, and the escrow pays 3 ether.").await?;
-    network.print_link(&format!("agreement/{}", agreement.id));
     Ok(())
-}
-
-/// Returns an offer file with the terms of `contracts/examples/HandoverTerms.sol`.
-fn offer(devices: [B256; 2], mapping: B256) -> eyre::Result<Value> {
-    let mut terms: Value = serde_json::from_str(include_str!("../../../tests/contracts/HandoverTerms.json"))?;
-    terms["units"] = json!({ "price": "money" });
-    let sources = devices.map(|device| json!({ "device": device, "property": "geo", "mapping": mapping }));
-    Ok(json!({
-        "title": "Delivery of container 4711", "terms": terms, "sources": sources, "start": "-10m", "period": "24h",
-        "currency": "ether", "lowest": "0", "highest": "3",
-        "parameters": { "price": "3", "radiusMeters": "50", "apartSeconds": "1m", "maxStepSeconds": "40m" },
-    }))
 }
 
 /// Returns a signed OwnTracks location message.
