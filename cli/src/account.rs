@@ -92,6 +92,16 @@ impl Account {
         self.signer.address()
     }
 
+    /// Returns the nonce with which the account has deployed a contract, if it has.
+    ///
+    /// # Errors
+    /// Returns an error if the node cannot be reached.
+    pub async fn deployment_nonce(&self, contract: Address) -> Result<Option<u64>, CliError> {
+        let address = self.address();
+        let count: U64 = self.node.call("eth_getTransactionCount", json!([address, "latest"])).await?;
+        Ok((0..count.to()).find(|nonce| address.create(*nonce) == contract))
+    }
+
     /// Calls a contract function from this account at the latest block, without sending a transaction.
     ///
     /// # Errors

@@ -130,6 +130,13 @@ groups:
           summary: "A bug made block execution panic on {{ $labels.instance }}"
           description: "The node keeps running. Its log and the files in `txpool/quarantine` name the cause. Report them as a vulnerability."
           runbook: docs/operate/troubleshoot.md#execution-panics
+      - alert: PervadeTriggerStopped
+        expr: max by (job, problem) (increase(pervade_trigger_problems_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The chain has logged a trigger as {{ $labels.problem }}"
+          description: "A contract's calls fail or wait for funds, or its messages were skipped. The explorer's list of triggers shows which, and `pervade explain --trigger NUMBER` gives the remedy."
+          runbook: docs/reference/triggers.md#delivery
       - alert: PervadeIndexBehind
         expr: pervade_index_lag_seconds > 10 or pervade_index_stopped == 1
         for: 1m

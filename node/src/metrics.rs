@@ -137,6 +137,7 @@ fn describe() {
     describe_counter!("pervade_observations_total", "Observations indexed by this process");
     describe_counter!("pervade_observations_undecodable_total", "Bound logs and calls that failed to decode");
     describe_counter!("pervade_observations_over_budget_total", "Bound logs and calls skipped for lack of gas");
+    describe_counter!("pervade_trigger_problems_total", "Failed actions, suspended triggers and skipped evaluations");
     describe_metrics();
     crate::sinks::describe_metrics();
     pervade_private_sync::describe_metrics();

@@ -345,6 +345,15 @@ tests:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{ labels: '{alertname="PervadeExecutionPanics"}', value: 1 }] }
 
+  - name: a trigger whose action fails
+    interval: 1m
+    input_series:
+      - { series: 'pervade_trigger_problems_total{job="pervade", instance="a", problem="failed"}', values: '0x4 1x20' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeTriggerStopped"}', value: 1 }] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [] }
+
   - name: a lagging index
     interval: 1m
     input_series:

@@ -1,6 +1,6 @@
 /** The trigger list and the trigger view, which displays a trigger's condition and firings. */
 import { toHex } from "viem";
-import { THINGS, decodeLog, topic, wordOf } from "../chain";
+import { THINGS, decodeLog, readPrecompile, topic, wordOf } from "../chain";
 import { unlessReverted } from "../directory";
 import { count, dateTime, ether, plural } from "../format";
 import { converted, logsOf } from "../queries";
@@ -14,7 +14,15 @@ import { RevertReason } from "../describe/errors";
 import { FiringDescription, STATUS, type Trigger, condition, loadTrigger, suspensionReason } from "../describe/triggers";
 
 const PAGE_SIZE = 20;
-const EVENTS = ["TriggerCreated", "Triggered", "ActionFailed", "TriggerSuspended", "TriggerResumed", "TriggerDeleted"];
+const EVENTS = ["TriggerCreated", "Triggered", "ActionFailed", "FiringRetried", "FiringSkipped", "TriggerSuspended", "TriggerResumed", "TriggerDeleted"];
+
+/** The members of `IThings.DeliveryState` that the page shows. */
+interface Delivery {
+  failed: bigint;
+  blocked: bigint;
+  debt: bigint;
+  creditUntil: bigint;
+}
 
 export function TriggerView({ id }: { id: bigint }) {
   const query = useQuery(`trigger ${id}`, async () => ({ found: await unlessReverted(loadTrigger(id)) }), true);
@@ -34,13 +42,15 @@ const TriggerStatus = ({ status }: { status: number }) =>
 
 function Details({ id, trigger: [owner, terms, status, firings, pending] }: { id: bigint; trigger: Trigger }) {
   const events = logsOf({ address: THINGS, topics: [EVENTS.map((event) => topic(THINGS, event)), wordOf(id)] });
+  // A chain of protocol version 3 does not have this function.
+  const delivery = useQuery(`delivery ${id}`, () => unlessReverted(readPrecompile<Delivery>(THINGS, "deliveryOf", [id])), true).value;
   const isSuspended = status === STATUS.suspended;
   return (
     <>
       <p class="lead">
         Calls <Account address={owner} /> {condition(terms)}. <TriggerStatus status={status} />
       </p>
-      {isSuspended && <p class="problem">The owner lacks funds or a grant. Once it has both, anyone can call <code>resumeTrigger</code> on the Things precompile.</p>}
+      {isSuspended && <p class="problem">The contract lacks funds or a grant. Once it has both, run <code>pervade thing resume {id.toString()}</code>.</p>}
       <PagedPanel id={`events of trigger ${id}`} title="Firings" source={events} size={PAGE_SIZE} empty="No firings yet.">
         {(logs) => <ol class="timeline">{logs.map((log) => <TimelineItem key={log.transactionHash + log.logIndex} log={log} owner={owner} />)}</ol>}
       </PagedPanel>
@@ -49,6 +59,9 @@ function Details({ id, trigger: [owner, terms, status, firings, pending] }: { id
           items={[
             ["Fired", `${plural(Number(firings), "time")}${terms.maxFirings ? ` of ${count(terms.maxFirings)}` : ""}`],
             ["Waiting for delivery", pending > 0 && plural(pending, "call")],
+            ["Failed", delivery && delivery.failed > 0n && `${plural(Number(delivery.failed), "firing")} to retry or skip`],
+            ["Held up by a failure", delivery && delivery.blocked > 0n && plural(Number(delivery.blocked), "message")],
+            ["Unpaid", delivery && delivery.debt > 0n && `${ether(delivery.debt)}, with credit until ${dateTime(Number(delivery.creditUntil) * 1000)}`],
             ["Start", terms.startTime > 0n && dateTime(Number(terms.startTime) * 1000)],
             ["End", terms.endTime > 0n && dateTime(Number(terms.endTime) * 1000)],
             ["Action", `${terms.action} with up to ${count(terms.actionGas)} gas at ${ether(terms.maxFeePerGas)}`],
@@ -66,6 +79,8 @@ function TimelineItem({ log, owner }: { log: Log; owner: Hex }) {
     TriggerCreated: "Created",
     Triggered: <>The trigger <FiringDescription id={args.triggerId} firing={args.firing} />{args.succeeded ? "" : ", but the action failed"}</>,
     ActionFailed: <>The action failed: <RevertReason output={args.output} contract={owner} /></>,
+    FiringRetried: `Firing ${args.number} was queued again`,
+    FiringSkipped: `Firing ${args.number} was given up`,
     TriggerSuspended: `Suspended: ${suspensionReason(args.reason)}`,
     TriggerResumed: "Resumed",
     TriggerDeleted: "Deleted",

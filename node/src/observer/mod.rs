@@ -11,6 +11,7 @@
 //! are identical on all nodes that keep the whole chain, regardless of interruptions. Only a node that lacks early
 //! blocks consults the state for the bindings and enrollments that they contained.
 mod thread;
+mod triggers;
 
 pub use thread::ObserverThread;
 
@@ -165,6 +166,7 @@ impl Observer {
             let sources = skipped.iter().map(|failure| failure.source).collect();
             self.storage.put_skipped(number, block.header().timestamp, sources)?;
         }
+        triggers::count_problems(&receipts);
         self.storage.put_enrollments(&enrollments_of(&receipts))?;
         for record in canonical.records.observations.iter_mut().filter(|at| at.origin == ObservationOrigin::Observed) {
             record.fleet = self.fleet_of(record.source, number)?;

@@ -1,5 +1,6 @@
 //! `pervade mapping`: checks and runs mappings offline, and defines them on chain.
 mod args;
+mod bind;
 mod bundled;
 pub(super) mod definitions;
 pub(super) mod files;
@@ -9,6 +10,7 @@ mod run;
 
 pub(super) use args::MIXED_TIMES_WARNING;
 pub use args::{MappingArgs, RunArgs};
+pub use bind::BindArgs;
 pub use init::InitArgs;
 
 use crate::{
@@ -42,6 +44,8 @@ pub enum MappingCommand {
     Wrap(WrapArgs),
     /// Define a mapping and its model on chain if they do not exist yet, and print their IDs
     Define(Box<DefineArgs>),
+    /// Bind a mapping to an event or a function of your contract, so that the nodes index its values
+    Bind(Box<BindArgs>),
 }
 
 /// Arguments of `pervade mapping show`.
@@ -109,6 +113,7 @@ pub fn run(command: MappingCommand) -> Result<(), CliError> {
             Ok(())
         }
         MappingCommand::Wrap(args) => wrap(&args),
+        MappingCommand::Bind(args) => super::block_on(bind::run(&args))?,
         MappingCommand::Define(args) => super::block_on(async {
             let account = Account::open(&args.account).await?;
             NamedMapping::load(&args.mapping.file, args.mapping.model.as_deref())?.define(&account).await.map(drop)

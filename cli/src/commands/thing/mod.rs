@@ -22,6 +22,7 @@ mod rejections;
 mod remove;
 mod replay;
 mod resume;
+mod retry;
 mod show;
 mod target;
 mod transfer;
@@ -61,6 +62,10 @@ pub enum ThingCommand {
     Alarm(alarm::AlarmArgs),
     /// Add funds to the contract of an alarm or another trigger, and resume the trigger if it is suspended
     Resume(resume::ResumeArgs),
+    /// Deliver the failed firings or whole messages of a trigger again
+    Retry(retry::FiringArgs),
+    /// Give up the failed firings of a trigger, so that the messages behind them are delivered
+    Skip(retry::FiringArgs),
     /// Read a property from the device through the chain, as a contract would. All members can see the reply
     Read(command::ReadArgs),
     /// Write a property through the chain and show the outcome. Fails unless the device confirms it
@@ -95,6 +100,8 @@ pub fn run(command: ThingCommand) -> Result<(), CliError> {
             ThingCommand::Credential(args) => meters::credential(&args).await,
             ThingCommand::Alarm(args) => Box::pin(alarm::run(&args)).await,
             ThingCommand::Resume(args) => Box::pin(resume::run(&args)).await,
+            ThingCommand::Retry(args) => Box::pin(retry::retry(&args)).await,
+            ThingCommand::Skip(args) => Box::pin(retry::skip(&args)).await,
             ThingCommand::Read(args) => Box::pin(command::run(&args.into(), IThings::Operation::ReadProperty)).await,
             ThingCommand::Write(args) => Box::pin(command::run(&args, IThings::Operation::WriteProperty)).await,
             ThingCommand::Invoke(args) => Box::pin(command::run(&args, IThings::Operation::InvokeAction)).await,

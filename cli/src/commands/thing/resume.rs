@@ -32,15 +32,23 @@ pub(super) async fn run(args: &ResumeArgs) -> Result<(), CliError> {
     let state = state.ok_or_else(|| refuse(format!("trigger {id} does not exist; see `pervade explain THING`")))?;
     let contract = state.owner;
 
+    // Version 3 does not have this function, and evaluates nothing while a trigger is suspended.
+    let delivery =
+        account.node.view_unless_reverted(THINGS_ADDRESS, &IThings::deliveryOfCall { triggerId: id }).await?;
+    let has_waiting_calls = delivery.as_ref().is_some_and(|delivery| delivery.paused && delivery.queued > 0);
+    let has_missed = state.status == TriggerStatus::Suspended && delivery.is_none_or(|delivery| !delivery.evaluates);
+
     match state.status {
-        TriggerStatus::Suspended => {
+        status if status == TriggerStatus::Suspended || has_waiting_calls => {
             let call = IThings::resumeTriggerCall { triggerId: id };
             let sent = account.transact(THINGS_ADDRESS, args.value, call.abi_encode().into()).await;
             sent.inspect_err(|_| {
                 eprintln!("The contract {contract} needs a `watch` grant, and funds, which --value adds.");
             })?;
             print_field("resumed", &format!("trigger {id} of {contract}"));
-            print_field("note", "it has not evaluated the messages in between; see `pervade thing history`");
+            if has_missed {
+                print_field("note", "it has not evaluated the messages in between; see `pervade thing history`");
+            }
         }
         TriggerStatus::Active => {
             if !args.value.is_zero() {

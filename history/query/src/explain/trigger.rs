@@ -8,11 +8,12 @@ use super::{
 use crate::{HistoryError, HistoryStores, private::latest_state, triggers::triggers_on};
 use alloy_primitives::{B256, U256};
 use pervade_contracts::IThings::{
-    ActionFailed, FiringKind, SuspensionReason, Trigger, TriggerCreated, TriggerKind, TriggerStatus, TriggerSuspended,
-    Triggered, triggerOfReturn,
+    ActionFailed, DeliveryState, FiringKind, SuspensionReason, Trigger, TriggerCreated, TriggerKind, TriggerStatus,
+    TriggerSuspended, Triggered, triggerOfReturn,
 };
 use pervade_evm_ext::{canonical::value_json, things};
 use pervade_rpc_types::{ExplainedTrigger, StageProblem};
+use pervade_semantics::write_rfc3339;
 use pervade_storage::ObservationRecord;
 use std::collections::BTreeSet;
 
@@ -20,6 +21,10 @@ use std::collections::BTreeSet;
 const TRIGGERS_MAX: usize = 16;
 /// The number of newest calls that are examined, for all triggers together.
 const CALLS_MAX: usize = 64;
+/// The number of a trigger's newest firings among which the failed ones are searched.
+const FIRINGS_SEARCHED: u64 = 4_096;
+/// The number of failed firings that a command in a remedy names.
+const FIRINGS_NAMED: usize = 8;
 /// The number of calls for which a contract must have funds, or its operator is warned.
 const FUNDED_CALLS_MIN: u64 = 5;
 /// The symbols of `IThings.Comparison`.
@@ -40,6 +45,9 @@ struct Finding {
 struct Watch {
     id: U256,
     state: triggerOfReturn,
+    delivery: DeliveryState,
+    /// The numbers of the recent firings that have failed and can be retried, the oldest first.
+    failed: Vec<u64>,
     /// The device of a private trigger.
     tag: Option<B256>,
     /// The member that reports the firings of a private trigger.
@@ -119,9 +127,20 @@ impl Watch {
     fn load(stores: &HistoryStores, id: U256) -> Result<Option<Self>, HistoryError> {
         let view = stores.storage().latest_view();
         let Some(state) = things::trigger(stores.spec(), &view, view.number(), id)? else { return Ok(None) };
+        let Some((delivery, failed)) = things::delivery(stores.spec(), &view, view.number(), id, FIRINGS_SEARCHED)?
+        else {
+            return Ok(None);
+        };
         let private = latest_state(stores).trigger(id)?;
         let reporter = private.as_ref().map(|it| it.reporting.reporter);
-        Ok(Some(Self { id, state, tag: private.map(|it| it.reporting.device).filter(|it| !it.is_zero()), reporter }))
+        Ok(Some(Self {
+            id,
+            state,
+            delivery,
+            failed,
+            tag: private.map(|it| it.reporting.device).filter(|it| !it.is_zero()),
+            reporter,
+        }))
     }
 
     /// Returns the newest triggers whose first thing is a device or its fleet, and that have not ended.
@@ -148,7 +167,10 @@ impl Watch {
     fn report(&self, path: &mut PathBuilder<'_>, findings: &[Finding], calls_max: usize) -> Result<(), HistoryError> {
         let stores = path.stores;
         let calls = newest::<Triggered>(stores, &[&[self.id.into()]], calls_max)?;
-        let kinds = calls.iter().map(|(block, call)| match call.firing.dropped {
+        // A resumption without missed messages has only delayed the firings.
+        let notable =
+            calls.iter().filter(|(_, call)| call.firing.kind != FiringKind::Resumed || !call.firing.value.is_zero());
+        let kinds = notable.map(|(block, call)| match call.firing.dropped {
             0 => (*block, call.firing.kind),
             _ => (*block, FiringKind::Dropped),
         });
@@ -156,7 +178,7 @@ impl Watch {
             .map(|cause| format!("{cause}; look for a missed excursion or meeting with `pervade thing history`"));
 
         let warnings =
-            Vec::from_iter([interrupted, lost_firings(&calls), self.low_funds(stores)?].into_iter().flatten());
+            Vec::from_iter([interrupted, self.earlier_failures(&calls), self.low_funds(stores)?].into_iter().flatten());
         for text in &warnings {
             path.warn(format!("trigger {}: {text}", self.id));
         }
@@ -178,13 +200,53 @@ impl Watch {
         let view = stores.storage().latest_view();
         let base_fee = stores.storage().head().header().base_fee_per_gas.unwrap_or_default();
         let funded = things::funded_calls(stores.spec(), &view, view.number(), base_fee, self.id)?;
+        let resume = format!("run `pervade thing resume {} --value AMOUNT`", self.id);
+        if !self.delivery.debt.is_zero() {
+            return Ok(Some(format!("{owner} is out of funds, and {}; {resume}", self.credit())));
+        }
         Ok(funded.filter(|calls| *calls < needed).map(|calls| {
             format!(
                 "{owner} is low on funds, which cover {calls} more of its calls at their gas limit before it is \
-                 suspended; run `pervade thing resume {} --value AMOUNT`",
-                self.id
+                 suspended; {resume}"
             )
         }))
+    }
+
+    /// Says how long the trigger is evaluated without funds.
+    fn credit(&self) -> String {
+        match self.delivery.creditUntil {
+            0 => "its readings are still evaluated".into(),
+            until => {
+                format!("its readings are evaluated on credit until {}", write_rfc3339(until.saturating_mul(1_000)))
+            }
+        }
+    }
+
+    /// Returns the command that retries or skips the oldest failed firings.
+    fn command(&self, name: &str) -> String {
+        let numbers = Vec::from_iter(self.failed.iter().take(FIRINGS_NAMED).map(u64::to_string));
+        let numbers = if numbers.is_empty() { "FIRING".into() } else { numbers.join(" ") };
+        format!("`pervade thing {name} {} {numbers}`", self.id)
+    }
+
+    /// Describes the failed firings among calls that have the newest first. The stage `delivered` reports the very newest.
+    fn earlier_failures(&self, calls: &[(u64, Triggered)]) -> Option<String> {
+        let firings = Vec::from_iter(calls.iter().filter(|(_, call)| call.firing.number != 0));
+        let newest = firings.first()?.1.firing.number;
+        // Each number counts once, by the outcome of its last call.
+        let mut seen = BTreeSet::from([newest]);
+        let failed =
+            Vec::from_iter(firings.into_iter().filter(|(_, call)| seen.insert(call.firing.number) && !call.succeeded));
+        let (block, call) = failed.first()?;
+        let remedy = match self.failed.contains(&call.firing.number) {
+            true => format!("run {}", self.command("retry")),
+            false => "it is not repeated, so find its reading with `pervade thing history`".into(),
+        };
+        Some(format!(
+            "its action has failed for {} of the earlier firings, last for number {} in block {block}; {remedy}",
+            failed.len(),
+            call.firing.number
+        ))
     }
 
     fn examine(
@@ -220,6 +282,7 @@ impl Watch {
             *firings > 0 && (*firings == u64::from(trigger.maxFirings) || matches!(trigger.kind, TriggerKind::AtTime));
         let resume = format!("pervade thing resume {}", self.id);
         Ok(match status {
+            _ if self.delivery.evaluates => None,
             TriggerStatus::Ended if is_complete => None,
             TriggerStatus::Ended => {
                 problem("it was deleted, or its thing was retired or transferred", "create a new trigger")
@@ -249,39 +312,42 @@ impl Watch {
         let id = [B256::from(self.id)];
         calls.retain(|(_, call)| call.firing.number != 0);
         let base_fee = u128::from(stores.storage().head().header().base_fee_per_gas.unwrap_or_default());
-        let fault = match calls.first() {
-            _ if self.state.pending_ > 0 && config.maxFeePerGas < base_fee => problem(
+        let DeliveryState { failed, blocked, queued, .. } = self.delivery;
+        let mut remedy = format!(
+            "correct the contract, or check the selector {} and the actionGas of {}",
+            config.action, config.actionGas
+        );
+        if failed > 0 {
+            remedy += &format!(", and then run {} or {}", self.command("retry"), self.command("skip"));
+        }
+
+        let fault = if self.delivery.paused && self.delivery.evaluates {
+            problem(
+                format!("{queued} calls wait, because {} is out of funds; {}", self.state.owner, self.credit()),
+                format!("run `pervade thing resume {} --value AMOUNT`", self.id),
+            )
+        } else if self.state.pending_ > 0 && config.maxFeePerGas < base_fee {
+            problem(
                 format!("its calls are postponed, because the base fee of {base_fee} wei exceeds its maxFeePerGas"),
                 "wait for the fee to fall, or create the trigger again with a higher cap",
-            ),
-            Some((block, call)) if !call.succeeded => {
-                let output =
-                    newest::<ActionFailed>(stores, &[&id], 1)?.pop().map(|(_, it)| it.output).unwrap_or_default();
-                let fix = format!(
-                    "correct the contract, or check the selector {} and the actionGas of {}",
-                    config.action, config.actionGas
-                );
-                problem(format!("in block {block}, its action {}", failed_call(&output)), fix)
+            )
+        } else if (failed > 0 || calls.first().is_some_and(|(_, call)| !call.succeeded))
+            && let Some((block, failure)) = newest::<ActionFailed>(stores, &[&id], 1)?.pop()
+        {
+            let mut reason = format!("in block {block}, its action {}", failed_call(&failure.output));
+            if blocked > 0 {
+                reason += &format!("; {blocked} messages wait for it to succeed");
+            } else if failed > 0 {
+                reason += &format!("; {failed} failed firings wait for a retry");
             }
-            _ => None,
+            problem(reason, remedy)
+        } else {
+            None
         };
         let idle = problem(format!("{} calls are queued", self.state.pending_), "wait for the next blocks");
         let count = calls.iter().filter(|(_, call)| call.succeeded).count() as u64;
         Ok(Finding { count: Some(count), fault, idle: idle.filter(|_| self.state.pending_ > 0) })
     }
-}
-
-/// Describes the failed firings among calls that have the newest first. The stage `delivered` reports the very newest.
-fn lost_firings(calls: &[(u64, Triggered)]) -> Option<String> {
-    let earlier = calls.iter().filter(|(_, call)| call.firing.number != 0).skip(1);
-    let failed = Vec::from_iter(earlier.filter(|(_, call)| !call.succeeded));
-    let (block, call) = failed.first()?;
-    Some(format!(
-        "its action has failed for {} of the earlier firings, last for number {} in block {block}; a failed firing is \
-         not repeated, so find its reading with `pervade thing history`",
-        failed.len(),
-        call.firing.number
-    ))
 }
 
 /// Describes the first interruption among calls, each of which is given with its block number.

@@ -227,7 +227,17 @@ async fn long_names_each_mistake_in_a_trigger_or_request() -> eyre::Result<()> {
         (Trigger { model: other, ..right() }, "matched", "does not use the model"),
         (Trigger { mappingId: other, ..right() }, "matched", "does not use the mapping"),
         (Trigger { minTrustLevel: IThings::TrustLevel::Quorum, ..right() }, "matched", "reach only gateway"),
-        (Trigger { property: keccak256("urn:text"), ..right() }, "matched", "the type of urn:text"),
+        (
+            Trigger {
+                kind: TriggerKind::Geofence,
+                area: vec![I256::ZERO],
+                radiusMeters: 1,
+                property: keccak256("urn:text"),
+                ..right()
+            },
+            "matched",
+            "the type of urn:text",
+        ),
         (Trigger { property: keccak256("urn:unused"), ..right() }, "matched", "has a value for its property"),
         (Trigger { subject: other, ..right() }, "matched", "no reading has the subject"),
         (Trigger { startTime: now_ms() / 1_000 + 3_600, ..right() }, "matched", "outside its period"),
@@ -253,6 +263,8 @@ async fn long_names_each_mistake_in_a_trigger_or_request() -> eyre::Result<()> {
     let shown = testbed.run("thing show urn:x:a")?;
     let has_problem = [1, 2, 6, 10].map(|id| shown.contains(&format!("problem    trigger {id}: ")));
     assert_eq!(has_problem, [false, true, true, false], "{shown}");
+
+    fails(testbed, "--trigger 11", "delivered", "1 failed firings wait for a retry").await?;
 
     let read = || IThings::Request {
         thing,
@@ -298,6 +310,11 @@ async fn long_names_each_mistake_in_a_trigger_or_request() -> eyre::Result<()> {
     owner.things(&grant(thing, 15)).await?;
     ensure!(testbed.run("thing resume 1")?.contains("resumed    trigger 1"));
     ensure!(testbed.run("thing resume 1 --value 1ether")?.contains("was not suspended"));
+
+    // The account that has deployed the contract retries a failed firing, and gives it up when it has failed again.
+    ensure!(testbed.run("thing retry 11 1")?.contains("queued     firing 1"));
+    wait_until("the second failure", async || Ok(testbed.run("thing skip 11 1").is_ok())).await?;
+    ensure!(testbed.run("thing retry 11 1").is_err());
     let warning = "trigger 1: it was suspended";
     wait_until("the warning", async || Ok(testbed.run("thing show urn:x:a")?.contains(warning))).await
 }
