@@ -28,10 +28,9 @@ abstract contract NumberedClient is MessageClient {
         _onComplete(thing, from + 1, through);
     }
 
-    /// @dev Returns the number of a message. Override it to use a counter in the payload, which survives a restart of the device.
-    function _numberOf(ISemantics.DecodedMessage calldata message) internal view virtual returns (uint64) {
-        return message.sequence;
-    }
+    /// @dev Returns the number of a message, which the device must never use for another event. Use a counter in the payload, or
+    /// `message.sequence` of a device that never restarts its numbers. Otherwise a later message could fill the gap of a withheld one.
+    function _numberOf(ISemantics.DecodedMessage calldata message) internal view virtual returns (uint64);
 
     /// @dev Handles the first message that has this number. The numbers come in any order.
     function _onNumbered(uint64 number, ISemantics.DecodedMessage calldata message) internal virtual;
