@@ -167,6 +167,14 @@ library Signals {
         if (delay > 0 && delay <= lateSeconds) _pad(signal, 0, signal.start);
     }
 
+    /// @notice Leaves the value open until the first reading, if that is after the start. No rate of change bounds that time, and
+    /// `forgive` skips it.
+    function doubtStart(Signal memory signal) internal pure {
+        if (signal.series.length == 0 || signal.series[0].time() <= signal.start) return;
+        _pad(signal, 0, signal.start);
+        signal.series[0] = signal.series[0].with(Readings.CONFLICT);
+    }
+
     /// @notice Repeats the last reading at the end if it is at most `earlySeconds` before that.
     function padEnd(Signal memory signal, int256 earlySeconds) internal pure {
         if (signal.series.length == 0) return;
@@ -178,16 +186,25 @@ library Signals {
     /// The longest gaps come first. **A party can hide anything in that time**, so keep it short. It changes the series.
     /// @return longestSeconds The missing time of the longest gap that is forgiven.
     function forgive(Signal memory signal, int256 budgetSeconds) internal pure returns (int256 longestSeconds) {
+        return forgiveWithSingles(signal, budgetSeconds, 0);
+    }
+
+    /// @notice Does the same as `forgive`, but gaps of a single reading need no budget, up to `percent` of the readings that the signal should have.
+    /// @return longestSeconds The missing time of the longest gap that is forgiven.
+    function forgiveWithSingles(Signal memory signal, int256 budgetSeconds, int256 percent) internal pure returns (int256 longestSeconds) {
         Reading[] memory series = signal.series;
         (uint256[] memory gaps, int256 usualSeconds) = _gaps(signal);
+        int256 singles = (signal.end.most - signal.start) * percent / Math.max(100 * usualSeconds, 1);
         LibSort.sort(gaps);
         for (uint256 i = gaps.length; i > 0; i--) {
             uint256 index = uint32(gaps[i - 1]);
             int256 duration = int256(gaps[i - 1] >> 32);
             // A step that has no room for another reading lacks none, even if the device has skipped a number.
             int256 missing = 2 * duration < 3 * usualSeconds ? int256(0) : duration - usualSeconds;
-            if (missing > budgetSeconds) continue;
-            budgetSeconds -= missing;
+            if (missing > 0 && 2 * missing < 3 * usualSeconds && singles > 0) singles--;
+            // Jitter must not decide whether two readings of five minutes fit into ten.
+            else if (missing <= Math.max(budgetSeconds + usualSeconds / 10, 0)) budgetSeconds -= missing;
+            else continue;
             longestSeconds = Math.max(longestSeconds, missing);
             series[index] = series[index].with(Readings.FORGIVEN);
         }

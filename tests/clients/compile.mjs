@@ -66,7 +66,7 @@ const outputs = {
 // The node embeds the templates, and recognizes them by the hash of their code.
 for (const name of ['ColdChainTerms', 'MeteredTerms', 'AvailabilityTerms', 'IndexInsuranceTerms']) {
   // The two larger templates fit the limit on code size only with these options.
-  const terms = compile(library, `terms/templates/${name}.sol`, { ColdChainTerms: { runs: 100 }, MeteredTerms: { viaIR: true, runs: 100 } }[name]);
+  const terms = compile(library, `terms/templates/${name}.sol`, { ColdChainTerms: { runs: 1 }, MeteredTerms: { viaIR: true, runs: 100 } }[name]);
   outputs[`../../contracts/terms/compiled/${name}.abi.json`] = JSON.stringify(terms.abi) + '\n';
   outputs[`../../contracts/terms/compiled/${name}.hex`] = hex(terms.bytecode);
 }

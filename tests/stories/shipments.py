@@ -68,18 +68,19 @@ def an_outage_of_two_hours_costs_nothing_if_the_logger_resends(world):
     assert "resends" in forgetful.summary(SUPPLIER), review["summary"]
 
 
-def a_delivered_shipment_settles_as_soon_as_the_logger_fills_a_forgiven_gap(world):
-    """The stored readings are far from the destination, and the tracker reports nothing after them."""
-    gap = OUTAGE[: 30 * MINUTE]
-    truck = world.add("truck", [row for row in trip() if row[0] not in gap])
-    deal = Deal(world, shipment(truck, START))
+def a_delivered_shipment_settles_as_soon_as_the_logger_fills_its_gap(world):
+    """The shorter gap is forgiven, and the longer one holds money. The tracker reports nothing after the stored readings."""
+    gaps = [OUTAGE[: minutes * MINUTE] for minutes in [10, 30]]
+    trucks = [world.add("truck", [row for row in trip() if row[0] not in gap]) for gap in gaps]
+    deals = [Deal(world, shipment(truck, START)) for truck in trucks]
     yield START + 9 * HOUR
     yield START + 10 * HOUR
-    assert deal.details()["periods"][0]["stage"] == "running"
-    truck.rows = [row for row in trip() if row[0] in gap]
+    assert [deal.details()["periods"][0]["stage"] for deal in deals] == ["running"] * 2
+    for truck, gap in zip(trucks, gaps):
+        truck.rows = [row for row in trip() if row[0] in gap]
     world.deliver()
-    until("the early settlement", lambda: deal.details()["periods"][0]["stage"] == "settled")
-    assert deal.total() == FREIGHT
+    until("the early settlements", lambda: all(deal.details()["periods"][0]["stage"] == "settled" for deal in deals))
+    assert [deal.total() for deal in deals] == [FREIGHT] * 2
 
 
 def a_gap_that_the_shipper_causes_costs_the_carrier_no_more_than_its_review_showed(world):
@@ -124,7 +125,7 @@ STORIES = [
     a_canceled_shipment_costs_only_its_fee,
     a_carrier_gains_nothing_by_withholding_the_readings_of_a_frozen_load,
     an_outage_of_two_hours_costs_nothing_if_the_logger_resends,
-    a_delivered_shipment_settles_as_soon_as_the_logger_fills_a_forgiven_gap,
+    a_delivered_shipment_settles_as_soon_as_the_logger_fills_its_gap,
     a_gap_that_the_shipper_causes_costs_the_carrier_no_more_than_its_review_showed,
     an_absent_arbiter_is_replaced_but_time_alone_decides_nothing,
 ]

@@ -26,6 +26,7 @@ contract ColdChainTerms is ITerms {
     /// must only have been away from the destination.
     /// @param staySeconds The shortest stop that is a pickup or a delivery.
     /// @param forgivenSeconds The missing time of each probe that is taken to lie between its neighbors. That never hides freezing.
+    /// @param forgivenLossPercent The share of each probe's readings that is also forgiven, if they are lost one at a time.
     /// @param hasAccuracy Whether the last source is no probe, but the accuracy of the positions in meters.
     /// @param sleepMeters The distance from a stop within which a tracker that has slept, or had no fix, has one again. With zero,
     /// a silence is never a stop. Otherwise a truck that drives through as an outage begins can earn the freight.
@@ -48,6 +49,7 @@ contract ColdChainTerms is ITerms {
         Geofence origin;
         int256 staySeconds;
         int256 forgivenSeconds;
+        uint8 forgivenLossPercent;
         bool hasAccuracy;
         int256 maxMetersPerSecond;
         int256 sleepMeters;
@@ -225,7 +227,9 @@ contract ColdChainTerms is ITerms {
         probe.end = probe.end.clamp(probe.start + 1, input.end);
         probe.doubtImpossible();
         probe.doubtAlternating(p.low, Math.min(p.high, p.meanLimit), ALTERNATION_STEPS * sensor.maxStepSeconds);
-        probe.padStart(_lateStart(p));
+        // A first reading within one step is on time. A later one says nothing about the load at its pickup, which may have been frozen.
+        probe.padStart(sensor.maxStepSeconds);
+        probe.doubtStart();
         Range memory start = trip.start.min(exactly(input.end - 1));
 
         // Doors warm a load quickly, and it recovers quickly. Only a fast change below the band says that it can also freeze quickly.
@@ -236,7 +240,7 @@ contract ColdChainTerms is ITerms {
         probe.heedChanges(type(int128).min, type(int128).max);
         int256 earlySeconds = trip.unloading.arrival.most <= input.end ? p.forgivenSeconds : int256(0);
         probe.padEnd(earlySeconds + sensor.maxStepSeconds);
-        isAwaited = probe.forgive(p.forgivenSeconds) > sensor.maxStepSeconds;
+        isAwaited = probe.forgiveWithSingles(p.forgivenSeconds, int256(uint256(p.forgivenLossPercent))) > sensor.maxStepSeconds;
         worst.outside = worst.outside.max(_fromAnyStart(p, probe, start, _outside));
         worst.mean = worst.mean.max(_fromAnyStart(p, probe, start, _mean));
         // What one probe has shown says nothing about the next.
@@ -271,7 +275,7 @@ contract ColdChainTerms is ITerms {
         return probe.meanKineticTemperature();
     }
 
-    /// @dev Returns the seconds after the start by which a device must be switched on.
+    /// @dev Returns the seconds after the start by which a tracker must be switched on.
     function _lateStart(Parameters memory p) private pure returns (int256) {
         return p.forgivenSeconds + p.probe.maxStepSeconds;
     }

@@ -64,7 +64,7 @@ impl OfflineItem {
             is_on_account: Currency::iso(&file.currency).is_some(),
         };
         Ok(Self {
-            most_hidden: most_hidden(&raw),
+            most_hidden: most_hidden(&raw, &plan.boundaries),
             terms: terms.clone(),
             limits,
             utc_offsets: plan.item(&own).utcOffsets.iter().map(|it| (it.from, it.offset)).collect(),

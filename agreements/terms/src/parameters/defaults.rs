@@ -4,7 +4,7 @@ use crate::{
     money::{format_decimal, parse_decimal, ucum_of},
     offer::{
         At, OfferError,
-        calendar::{DAY, starts_of},
+        calendar::{DAY, parse_duration, starts_of},
         invalid,
     },
 };
@@ -162,6 +162,13 @@ fn cold_chain(given: &mut Value, scales: Scales<'_>) -> Result<(), OfferError> {
         fill(given, "destination.longitude", "0");
     }
     Ok(())
+}
+
+/// Lets a trip that forgives no time forgive no single losses either, unless it names their share.
+pub(super) fn complete_forgiven_losses(given: &mut Value) {
+    if written(&given["forgivenSeconds"]).and_then(|it| parse_duration(it.trim())) == Ok(0) {
+        fill(given, "forgivenLossPercent", "0");
+    }
 }
 
 /// Returns the freezing temperature for a band that starts at `low`, both in hundredths of a degree.

@@ -215,7 +215,15 @@ impl Schema {
         if let Some(kind) = self.kind {
             defaults::complete(kind, &mut given, scales, span)?;
         }
+        if self.kind == Some(TemplateKind::ColdChain) && self.has_parameter("forgivenLossPercent") {
+            defaults::complete_forgiven_losses(&mut given);
+        }
         Walk { schema: self, scales, root: &given }.parse(&self.shape, &given, "", "parameters")
+    }
+
+    /// Returns whether the terms take a parameter. An earlier build of a template can lack one.
+    fn has_parameter(&self, name: &str) -> bool {
+        matches!(&self.shape, Shape::Group(members) if members.iter().any(|(own, _)| own == name))
     }
 
     /// Converts raw parameters into those of an offer file, without the ones that [`Self::parse`] derives.

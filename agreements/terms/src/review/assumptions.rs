@@ -294,6 +294,7 @@ fn bounds(cases: &Cases<'_>, kind: TemplateKind) -> Vec<(&'static str, RangeIncl
                 seconds("probe.maxStepSeconds", 25 * MINUTE),
                 seconds("probe.shortGapSeconds", HOUR),
                 seconds("forgivenSeconds", HOUR),
+                ("forgivenLossPercent", 0..=5, sentence!("at most 5%")),
                 ("maxWarmingPerHour", at_least(12_000), sentence!("at least 120 °C")),
                 ("probe.maxChangePerHour", at_least(1_200), sentence!("at least 12 °C")),
                 ("probe.lowest", i128::MIN..=int(&raw["freezing"]) - 3_000, sentence!("at least 30 °C below freezing")),

@@ -81,7 +81,7 @@ pub(super) fn exposure(offer: &Offer, annex: &Annex) -> [i128; 2] {
         let tolerance = 0i128.saturating_add_unsigned(item.tolerance);
         let beyond_cap = if item.gapCap == 0 { 0 } else { width.saturating_sub_unsigned(item.gapCap) };
         let protected = beyond_cap.max(tolerance);
-        // A load that starts frozen, or thaws at open doors, breaks no assumption. So a gap can hide the whole freight.
+        // A load that thaws at open doors breaks no assumption. So a gap can hide the whole freight.
         let of_parameters =
             |bytes: &Bytes| shipment.as_ref().and_then(|it| it.decode(bytes)).map_or(0, |raw| int(&raw["price"]));
         let hidden = parameters_from(item, 0).map(|it| *forgiven.entry(it).or_insert_with(|| of_parameters(it))).max();

@@ -12,7 +12,7 @@ use crate::{
         gaps::bearing_party,
         rehearsal::{
             cases::Cases,
-            trips::{assumes_sleep, most_hidden},
+            trips::{assumes_sleep, most_hidden, trusts_late_start},
         },
     },
     parameters::{TemplateKind, int, list, text},
@@ -97,9 +97,10 @@ impl Figures {
                 ", because short gaps are forgiven and a silent tracker can count as parked".into()
             }
             Some(TemplateKind::ColdChain) => sentence!(
-                ", because a gap can hide a frost. Forgiven gaps hide at most {} unless the load starts frozen, or \
-                 freezes or thaws faster than {} per hour",
-                currency.say(most_hidden(raw)),
+                ", because a gap can hide a frost. Forgiven gaps hide at most {} unless the load {} or thaws \
+                 faster than {} per hour",
+                currency.say(most_hidden(raw, cases.boundaries)),
+                if trusts_late_start(raw) { "starts frozen, or freezes" } else { "freezes" },
                 say::quantity(&decimal(&raw["probe"]["maxChangePerHour"], 2), "°C")
             ),
             _ => Sentence::default(),

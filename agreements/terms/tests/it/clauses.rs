@@ -31,7 +31,7 @@ fn long_an_imperfect_logger_earns_the_freight_only_for_a_cold_load() {
         ("numbers from the clock", |_, time| Some((time * 1_000, time))),
         ("one lost message", |n, time| (n != 100).then_some((n, time))),
         ("1% lost", |n, time| (n % 100 != 0).then_some((n, time))),
-        ("3% lost, in bursts", |n, time| (!(50..53).contains(&(n % 100))).then_some((n, time))),
+        ("3% lost, with two in a row", |n, time| (n % 40 != 10 && n != 51).then_some((n, time))),
         ("jitter", |n, time| Some((n, time + n * 5 % 7 - 3))),
         ("a reboot that skips numbers", |n, time| Some((n + ((n / 150) << 32), time))),
         ("a reboot that restarts them", |n, time| Some((n % 150, time))),
@@ -46,6 +46,10 @@ fn long_an_imperfect_logger_earns_the_freight_only_for_a_cold_load() {
             assert_eq!(agreement.pay(&sources), (due, 0), "{name} at {temperature}");
         }
     }
+
+    // Two bursts of three leave 40 minutes open. Ten of them are beyond the allowance, and the mean costs 500.00.
+    let bursts = without(&without(&trip(|_| 500), 50 * 300..53 * 300), 150 * 300..153 * 300);
+    assert_eq!(agreement.pay(&bursts), (FREIGHT - 51_667, 51_667));
 }
 
 /// The shipments of the README and the book have stricter penalties than the default terms.

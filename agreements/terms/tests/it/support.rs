@@ -1,5 +1,5 @@
 //! Agreements with the default terms, and the messages of their devices. Amounts are in cents.
-use alloy_primitives::B256;
+use alloy_primitives::{B256, U256};
 use pervade_billing::{Carry, Evidence, Input, Limits, Period, Terms};
 use pervade_contracts::agreements::{Item, ParameterChange, UtcOffset};
 use pervade_readings::series::{self, Message, Sample, Segment};
@@ -59,6 +59,19 @@ impl Agreement {
         let offsets = utc_offsets.into_iter().map(|(from, offset)| UtcOffset { from, offset });
         let item = Item { parameters, utcOffsets: offsets.collect(), ..Item::default() };
         Self { terms, limits, boundaries, item, margin, most_hidden }
+    }
+
+    /// Returns the example shipment as release 0.4.0 offered it, which forgives 45 minutes.
+    pub fn released_shipment() -> Self {
+        let mut agreement = Self::example("cold-chain", |file| file["parameters"]["forgivenSeconds"] = json!("45m"));
+        let code = include_str!("../../../../protocol/billing/tests/corpus/terms/cold-chain.hex");
+        agreement.terms = Terms::new(code.trim().parse().unwrap(), agreement.terms.rules());
+        // Its parameters lack the word for `forgivenLossPercent`, so the text of `handover` starts one word earlier.
+        let mut words = Vec::from_iter(agreement.item.parameters.chunks(32).map(U256::from_be_slice));
+        assert_eq!(words.remove(21), U256::from(2));
+        words[12] -= U256::from(32);
+        agreement.item.parameters = words.iter().flat_map(U256::to_be_bytes::<32>).collect();
+        agreement
     }
 
     /// Applies the parameters of another agreement after a time.

@@ -473,34 +473,61 @@ fn temperatures_count_from_the_pickup() {
     assert_eq!(pay_without(&agreement, |n| (10..=20).contains(&n), track, cold), (0, FREIGHT));
     let unseen = [messages(|n| track(n).filter(|_| !(14..=20).contains(&n))), messages(spell(0..=16, 9))];
     assert_eq!(agreement.pay(&unseen), (FREIGHT - 10_000, 10_000));
-    // The period starts as the truck leaves, and its logger is switched on 20 minutes later.
-    assert_eq!([0, 4].map(|late| pay_without(&agreement, |n| n < late, arriving(30), cold)), [PAID; 2]);
+    // The period starts as the truck leaves, and its tracker is switched on 15 or 20 minutes later.
+    let late = |fixes: i64| agreement.pay(&[messages(except(-1..=fixes - 1, arriving(30))), messages(cold)]);
+    assert_eq!([0, 3, 4].map(late), [PAID, PAID, (0, FREIGHT)]);
 }
 
 #[test]
-fn a_tunnel_or_a_late_logger_fits_the_budget() {
+fn a_gap_of_ten_minutes_is_forgiven_and_a_longer_one_is_held() {
     let strict = agreement(json!({"forgivenSeconds": "0s"}));
     let default = agreement(json!({}));
-    // The tunnel takes 30 minutes, and the logger is 20 minutes late.
-    for lost in [20..=25, 0..=3] {
-        for hundredths in [300, 500, 800] {
-            assert_eq!(pay_without(&default, |n| lost.contains(&n), arriving(60), |_| Some(hundredths)), PAID);
-        }
-        let (due, held) = pay_without(&strict, |n| lost.contains(&n), arriving(60), cold);
-        assert!(due > 0 && held > 0 && due + held == FREIGHT, "{due} {held}");
+    for hundredths in [300, 500, 800] {
+        assert_eq!(pay_without(&default, |n| (20..=21).contains(&n), arriving(60), |_| Some(hundredths)), PAID);
+    }
+    for (agreement, lost) in [(&default, 20..=22), (&strict, 20..=21)] {
+        let (due, held) = pay_without(agreement, |n| lost.contains(&n), arriving(60), cold);
+        assert!(due > 0 && held > 0 && due + held == FREIGHT, "{lost:?}: {due} {held}");
+    }
+
+    // The reading after the gap is 20 seconds late.
+    let time = |n: u64| START + 300 * n + if n == 22 { 20 } else { 0 };
+    let jittering = (0..=76).filter(|n| !(20..=21).contains(n)).map(|n| message(n, time(n), 500));
+    assert_eq!(default.pay(&[messages(arriving(60)), jittering.collect()]), PAID);
+}
+
+#[test]
+fn forty_five_missing_minutes_hide_neither_a_frozen_start_nor_a_warm_spell() {
+    let default = Agreement::example("cold-chain", |_| ());
+    let released = Agreement::released_shipment();
+    // Nine readings at 30 °C cost 15 minutes at 100.00 per hour, and 500.00 for the mean.
+    for (readings, degrees, owed) in [(0..=8, -4, 0), (20..=28, 30, 147_500)] {
+        let probe = || spell(readings.clone(), degrees);
+        let withheld = [messages(arriving(60)), messages(except(readings.clone(), probe()))];
+        assert_eq!(default.pay(&[messages(arriving(60)), messages(probe())]), (owed, 0));
+        let (range, paid) = outcome(&default, &withheld);
+        assert!(range.contains(&owed) && paid <= owed, "{range:?}");
+        assert_eq!(released.pay(&withheld), PAID);
     }
 }
 
 #[test]
+fn nothing_before_a_late_first_reading_is_forgiven() {
+    let pay = |late: i64| agreement(json!({})).pay(&[messages(arriving(60)), messages(except(-1..=late - 1, cold))]);
+    // One step is a regular wait. Ten minutes fit the allowance but can decide the mean, and twenty can be a frost.
+    assert_eq!([1, 2, 4].map(pay), [PAID, (FREIGHT - 50_000, 50_000), (0, FREIGHT)]);
+}
+
+#[test]
 fn a_late_tracker_that_soon_stops_at_the_origin_has_missed_no_pickup() {
-    // The truck waits 4 km from the origin with a warm trailer, and then loads for 50 minutes. Three fixes are lost.
+    // The truck waits 4 km from the origin with a warm trailer, and then loads for 50 minutes. Two fixes are lost.
     let pay = |arrival: i64| {
         let track = move |n: i64| if n < arrival { east(-31) } else { loading(n - arrival + 10) };
-        pay_without(&from_origin(json!({})), |n| n < 3, track, spell(0..=arrival + 8, 9))
+        pay_without(&from_origin(json!({})), |n| n < 2, track, spell(0..=arrival + 8, 9))
     };
-    assert_eq!(pay(10), PAID);
+    assert_eq!(pay(3), PAID);
     // After more than the forgiven time and a step, the truck can have been loaded before.
-    assert!(matches!(pay(11), (due, held @ 1..) if due + held == FREIGHT));
+    assert!(matches!(pay(4), (due, held @ 1..) if due + held == FREIGHT));
 }
 
 #[test]
@@ -515,11 +542,25 @@ fn a_door_that_opens_next_to_a_tunnel_says_nothing_about_frost() {
 }
 
 #[test]
-fn the_budget_is_for_the_whole_trip() {
-    let agreement = agreement(json!({"allowedSeconds": "0s"}));
-    let losing = |count: i64| pay_without(&agreement, |n| n % 4 == 1 && n < 4 * count, arriving(60), cold);
-    // Nine readings are 45 minutes. The tenth leaves the ten minutes between its neighbors open.
-    assert_eq!([losing(9), losing(10)], [PAID, (FREIGHT - 10_000, 10_000)]);
+fn single_losses_are_forgiven_up_to_their_share_and_then_use_the_budget() {
+    let losing = |parameters: Value, count: i64| {
+        pay_without(&agreement(parameters), |n| n % 4 == 1 && n < 4 * count, arriving(60), cold)
+    };
+    // Of 60 readings, 2% are one and 5% are three. Ten minutes are two more. The next leaves ten minutes open.
+    for (mut parameters, forgiven) in [
+        (json!({}), 3),
+        (json!({"forgivenLossPercent": "5"}), 5),
+        (json!({"forgivenLossPercent": "0"}), 2),
+        (json!({"forgivenSeconds": "0s", "forgivenLossPercent": "5"}), 3),
+        (json!({"forgivenSeconds": "0s"}), 0),
+    ] {
+        parameters["allowedSeconds"] = json!("0s");
+        let pay = [forgiven, forgiven + 1].map(|count| losing(parameters.clone(), count));
+        assert_eq!(pay, [PAID, (FREIGHT - 10_000, 10_000)], "{parameters}");
+    }
+    // A longer gap gets nothing of that share.
+    let generous = agreement(json!({"forgivenLossPercent": "5"}));
+    assert_ne!(pay_without(&generous, |n| (20..=22).contains(&n), arriving(60), cold), PAID);
 }
 
 #[test]
@@ -536,13 +577,13 @@ fn dropping_the_readings_of_open_doors_in_every_hour_gains_nothing() {
         [track, series(&|n| if is_open(n) { 1_400 } else { 500 })]
     };
     assert_eq!(agreement.pay(&trip(false)), (71_667, 0));
-    // One stop is forgiven. The other 19 leave half an hour each open. If nobody rules, the carrier bears them.
-    assert_eq!(outcome(&agreement, &trip(true)), (60_000..=FREIGHT, 60_000));
+    // Each stop leaves half an hour open. If nobody rules, the carrier bears them.
+    assert_eq!(outcome(&agreement, &trip(true)), (55_000..=FREIGHT, 55_000));
 }
 
 #[test]
 fn a_forgiven_gap_hides_no_freezing_and_no_more_than_the_review_shows() {
-    let agreement = agreement(json!({}));
+    let agreement = agreement(json!({"forgivenSeconds": "45m", "forgivenLossPercent": "0"}));
     let tunnel = |n| (20..=28).contains(&n);
     // The load could not get from 5 °C to a quarter of an hour of frost and back, but from 2 °C it could.
     assert_eq!(pay_without(&agreement, tunnel, arriving(60), cold), PAID);
@@ -556,7 +597,7 @@ fn a_forgiven_gap_hides_no_freezing_and_no_more_than_the_review_shows() {
 
 #[test]
 fn a_load_that_has_cooled_faster_than_assumed_can_freeze_in_a_tunnel() {
-    let agreement = agreement(json!({}));
+    let agreement = agreement(json!({"forgivenSeconds": "30m"}));
     let tunnel = |n| (20..=25).contains(&n);
     // One reading is 4 °C off, which is four times the assumed change. Only a fall below the band says anything about frost.
     assert_eq!(pay_without(&agreement, tunnel, arriving(60), spell(40..=40, 9)), PAID);
@@ -573,5 +614,5 @@ fn a_forgiven_gap_of_several_readings_waits_for_them_until_the_period_ends() {
     };
     assert_eq!([20..=20, 20..=21].map(outcome), [(FREIGHT, true), (FREIGHT, false)]);
     // The probe stops before the delivery.
-    assert_eq!([60..=76, 57..=76, 41..=76].map(outcome), [(FREIGHT, true), (FREIGHT, false), (0, true)]);
+    assert_eq!([60..=76, 58..=76, 41..=76].map(outcome), [(FREIGHT, true), (FREIGHT, false), (0, true)]);
 }

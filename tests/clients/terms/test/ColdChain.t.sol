@@ -21,7 +21,8 @@ contract ColdChainTest is Fixture {
         (p.meanLimit, p.meanPenalty, p.freezing, p.frozenSeconds, p.latePenalty) = (800, 50_000, 0, 15 minutes, 20_000);
         (p.destination, p.maxMetersPerSecond) = (Geofence(52.52e7, 13.405e7, 200), 35);
         p.staySeconds = 10 minutes;
-        p.forgivenSeconds = 45 minutes;
+        p.forgivenSeconds = 10 minutes;
+        p.forgivenLossPercent = 2;
         p.maxWarmingPerHour = 24_000;
         p.probe = Sensor(450, 1 hours, 1_200, -3_000, 5_000);
     }
@@ -50,6 +51,12 @@ contract ColdChainTest is Fixture {
 
     function _lose(Input memory input, int256 from, int256 to) private pure returns (Input memory) {
         for (uint256 source = 0; source < 3; source++) input.series[source] = _without(input.series[source], START + from, START + to);
+        return input;
+    }
+
+    /// @dev Loses the first three fixes, which is as late as a tracker may be.
+    function _withLateTracker(Input memory input) private pure returns (Input memory) {
+        input.series[0] = _without(input.series[0], START, START + 10 minutes);
         return input;
     }
 
@@ -132,7 +139,7 @@ contract ColdChainTest is Fixture {
 
     function test_AReturnToTheDepotDoesNotUndoADelivery() external view {
         _expect(_pay(_route("01210", true)), PRICE);
-        _expect(_pay(_lose(_route("01210", true), 0, 15 minutes)), PRICE);
+        _expect(_pay(_withLateTracker(_route("01210", true))), PRICE);
         // The empty truck is warm on its way back.
         _expect(_pay(_set(_route("01210", true), 15, 289, 2_000)), PRICE);
         // Controls: the truck stops before it leaves, does not return, or returns without a delivery.
@@ -150,7 +157,7 @@ contract ColdChainTest is Fixture {
 
     function test_ALateLoggerLeavesOpenWhichOfTwoTripsCounts() external view {
         // The truck is first seen at the destination. It may have come from the origin, or have waited there for its job.
-        Range memory pay = _pay(_lose(_set(_route("221012", false), 20, 25, -100), 0, 15 minutes));
+        Range memory pay = _pay(_withLateTracker(_set(_route("221012", false), 20, 25, -100)));
         require(pay.least == 0 && pay.most == PRICE, "either trip");
         // Control: the first fixes show that it waited.
         _expect(_pay(_set(_route("221012", false), 20, 25, -100)), 0);
@@ -199,7 +206,9 @@ contract ColdChainTest is Fixture {
 
     function test_ALostMessageOrARebootCostsNothing() external view {
         for (int256 time = 0; time <= 20 hours; time += 10 hours) _expect(_pay(_lose(_trip(0), time, time)), PRICE);
-        _expect(_pay(_lose(_trip(0), 5 hours, 5 hours + 15 minutes)), PRICE);
+        _expect(_pay(_lose(_trip(0), 5 hours, 5 hours + 5 minutes)), PRICE);
+        // Four readings in a row fit the allowance, but can decide the mean.
+        _expect(_pay(_lose(_trip(0), 5 hours, 5 hours + 15 minutes)), PRICE - 50_000, PRICE, PRICE);
     }
 
     function test_AnOutageHoldsThePayUntilTheBacklogArrives() external view {
@@ -242,6 +251,7 @@ contract ColdChainTest is Fixture {
     function _withoutBudget(Input memory input) private pure returns (Input memory) {
         ColdChainTerms.Parameters memory p = _parameters();
         p.forgivenSeconds = 0;
+        p.forgivenLossPercent = 0;
         input.parameters = abi.encode(p);
         return input;
     }
@@ -249,8 +259,8 @@ contract ColdChainTest is Fixture {
     function test_DroppingReadingsGainsAtMostTheToleranceAndTheForgivenGaps() external view {
         vm.assertEq(_largestGain(terms, _withoutBudget(_trip(1_700)), 0, 48), 0, "without a tolerance");
         require(_largestGain(terms, _withoutBudget(_trip(600)), TOLERANCE, 48) <= TOLERANCE, "with a tolerance");
-        // The budget of 45 minutes is worth 75.00.
-        require(_largestGain(terms, _trip(600), TOLERANCE, 48) <= TOLERANCE + 7_500, "with a budget");
+        // Ten minutes and four single readings are worth 50.00.
+        require(_largestGain(terms, _trip(600), TOLERANCE, 48) <= TOLERANCE + 5_000, "with a budget");
     }
 
     function test_RefusesAProbeWhoseRangeMakesEveryGapHarmless() external {

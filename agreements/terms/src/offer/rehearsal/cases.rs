@@ -49,7 +49,7 @@ pub(crate) struct Cases<'a> {
     pub(crate) timer: Timer<'a>,
     parameters: Bytes,
     utc_offsets: Vec<(u64, i32)>,
-    boundaries: &'a [u64],
+    pub(crate) boundaries: &'a [u64],
 }
 
 /// Invented readings, and what the terms make of them.

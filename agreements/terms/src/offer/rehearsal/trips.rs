@@ -4,18 +4,28 @@ use serde_json::Value;
 
 const HALF_TURN: i128 = 1_800_000_000;
 
-/// Returns the most by which forgiven gaps can change the freight of raw parameters, or zero for other terms.
+/// Returns the most by which forgiven gaps can change the freight of raw parameters in any of the periods between
+/// `boundaries`, or zero for other terms.
 ///
 /// They can hide their own length outside the band, and one more step at each end of the trip. That can also decide
 /// the mean temperature. A silence that counts as a stop can hide that there was no delivery. An unseen frost is not
 /// counted here: it is worth the whole freight.
-pub(crate) fn most_hidden(raw: &Value) -> i128 {
+pub(crate) fn most_hidden(raw: &Value, boundaries: &[u64]) -> i128 {
     if assumes_sleep(raw) {
         return int(&raw["price"]);
     }
-    let seconds = int(&raw["forgivenSeconds"]).saturating_add(int(&raw["probe"]["maxStepSeconds"]).saturating_mul(2));
+    let longest = boundaries.windows(2).map(|it| it[1].saturating_sub(it[0])).max().unwrap_or_default();
+    let singles = i128::from(longest).saturating_mul(int(&raw["forgivenLossPercent"])) / 100;
+    let ends = int(&raw["probe"]["maxStepSeconds"]).saturating_mul(2);
+    let seconds = int(&raw["forgivenSeconds"]).saturating_add(singles).saturating_add(ends);
     let excursions = seconds.saturating_mul(int(&raw["penaltyPerHour"])).saturating_add(3_599) / 3_600;
     excursions.saturating_add(int(&raw["meanPenalty"])).min(int(&raw["price"]))
+}
+
+/// Returns whether raw parameters are those of release 0.4.0, whose template takes a late first reading for the load's
+/// temperature since the pickup. It also has no share of single losses.
+pub(crate) fn trusts_late_start(raw: &Value) -> bool {
+    raw["forgivenLossPercent"].is_null()
 }
 
 /// Returns whether raw parameters take a tracker's silence for a stop.

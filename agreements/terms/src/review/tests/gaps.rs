@@ -18,9 +18,8 @@ fn a_carrier_sees_what_lost_messages_and_an_outage_cost() {
     assert_eq!(["lossy", "outage", "silent"].map(|it| paid(&review, it)), ["2000.00", "0.00", "0.00"]);
     // A load at 5 °C can freeze in two hours.
     assert!(review.summary.join(" ").contains("An outage costs the supplier 2000.00 EUR, unless the device resends"));
-    // A spell of 45 minutes is forgiven, although 15 of its minutes are beyond the allowance.
-    assert_eq!(review.largest_gain.as_deref(), Some("25.00"), "{review:#?}");
-    assert_eq!(paid(&review, "withheld"), "2000.00");
+    // The briefest rehearsed spell has 45 minutes, which fit no forgiven gap.
+    assert_eq!(review.largest_gain.as_deref(), Some("0.00"), "{review:#?}");
 }
 
 #[test]

@@ -147,6 +147,7 @@ fn long_parameters_that_void_the_tolerance_need_an_override() {
         weak(json!({"parameters.probe.maxStepSeconds": "2h"})),
         weak(json!({"parameters.probe.shortGapSeconds": "61m"})),
         weak(json!({"parameters.forgivenSeconds": "61m"})),
+        weak(json!({"parameters.forgivenLossPercent": "6"})),
         weak(json!({"parameters.maxWarmingPerHour": "119.99"})),
         ("seller", json!({"parameters.forgivenSeconds": "1h", "parameters.maxWarmingPerHour": "120"}), ""),
         weak(json!({"parameters.probe.highest": "49.99"})),

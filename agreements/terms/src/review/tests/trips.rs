@@ -19,9 +19,9 @@ fn shipment(changes: Value) -> World {
 
 #[test]
 fn the_review_shows_the_most_that_forgiven_gaps_can_hide() {
-    // The budget and two steps of 7m 30s cost 100.00 per hour, and the mean temperature costs 500.00.
+    // Ten minutes, 2% of four hours and two steps of 7m 30s cost 100.00 per hour. The mean temperature costs 500.00.
     for (changes, expected) in [
-        (json!({}), "600.00"),
+        (json!({}), "549.67"),
         (json!({"parameters.forgivenSeconds": "0s", "parameters.meanPenalty": "0"}), "25.00"),
         (json!({"parameters.penaltyPerHour": "6000"}), "2000.00"),
     ] {
@@ -36,10 +36,7 @@ fn an_unseen_frost_puts_the_whole_freight_at_stake() {
         let summary =
             shipment(json!({"parameters.probe.maxChangePerHour": rate})).offered_by("seller").summary.join(" ");
         assert!(summary.contains("the customer up to 2000.00 EUR, because a gap can hide a frost."), "{summary}");
-        assert!(
-            summary.contains(&format!("starts frozen, or freezes or thaws faster than {rate} °C per")),
-            "{summary}"
-        );
+        assert!(summary.contains(&format!("unless the load freezes or thaws faster than {rate} °C per")), "{summary}");
     }
     assert!(!World::brief("metered").offered_by("seller").summary.join(" ").contains("frost"));
 }

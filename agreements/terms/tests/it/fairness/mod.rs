@@ -6,6 +6,7 @@
 //! ```
 //!
 //! `--no-capture` shows the share of the pay that is held, and what is paid if no one decides.
+mod gaps;
 mod trucks;
 mod truth;
 

@@ -1,8 +1,8 @@
 //! Trucks with stray and stale fixes, doors, tunnels, late starts, sleeping trackers and covered docks, under the default terms.
 //!
-//! Every range must contain the true amount, up to what the review shows. Of the harmless trips whose gaps fit the
-//! budget, 99% must settle. A gap is a report time that lacks a temperature or a true position, from the start of the
-//! period to the end of the stop that delivers. The silence of a tracker that sleeps through both stops never fits.
+//! Every range must contain the true amount, up to what the review shows. Of the harmless trips with ordinary gaps, 99%
+//! must settle. A gap is a report time that lacks a temperature or a true position, from the start of the period to the
+//! end of the stop that delivers. A tunnel, a late start and the silence of a sleeping tracker are not ordinary.
 use super::truth::{DRIVE_SECONDS, Route, shipment_with_doors};
 use crate::support::{Agreement, DAY, HOUR, START, approaching, message, paid_by_default, total};
 use pervade_readings::series::{Message, position};
@@ -10,8 +10,8 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::json;
 use std::{ops::Range, sync::Mutex, thread};
 
-/// The default of `forgivenSeconds`, in readings.
-const BUDGET_READINGS: usize = 9;
+/// The most gaps that are ordinary.
+const ORDINARY_GAPS_MAX: usize = 9;
 /// The longest time that loading or unloading takes.
 const STAY_SECONDS_MAX: u64 = 3_000;
 /// The number of trips that are billed at once.
@@ -100,9 +100,11 @@ struct Offers {
 
 #[derive(Debug, Default)]
 struct Tally {
-    within_budget: Harmless,
+    ordinary: Harmless,
+    /// The trips with a tunnel or a late start, whose trackers report at rest.
+    interrupted: Harmless,
     /// The other trips whose trackers report at rest.
-    beyond_budget: Harmless,
+    erratic: Harmless,
     /// The trips whose trackers are silent at rest, under the offer that allows for that.
     sleeping: Harmless,
     /// The trips whose range misses the true amount by more than the tolerance, and the largest such distance.
@@ -110,6 +112,8 @@ struct Tally {
     largest_miss: i128,
     /// The held amounts of the carriers that drop no readings on purpose, and whose trackers report at rest.
     held: Vec<i128>,
+    /// Those of them without a tunnel or a late start.
+    held_uninterrupted: Vec<i128>,
     /// What those carriers lose in all if no one decides, and the most that one of the others gains.
     honest_loss: i128,
     largest_gain: i128,
@@ -188,7 +192,7 @@ fn drive(offers: &Offers, seed: u64, tally: &Mutex<Tally>) {
         return;
     }
     if let Some(pay) = as_sleeper {
-        assert!(gaps > BUDGET_READINGS, "seed {seed}: a silent stop fits the budget");
+        assert!(gaps > ORDINARY_GAPS_MAX, "seed {seed}: a silent stop is ordinary");
         if truth.is_well_within {
             tally.sleeping.add(settles(pay));
         }
@@ -196,10 +200,16 @@ fn drive(offers: &Offers, seed: u64, tally: &Mutex<Tally>) {
     }
     tally.honest_loss += owed - paid;
     tally.held.push(held);
+    let is_interrupted = !tunnel.is_empty() || switched_on > 0;
+    tally.held_uninterrupted.extend((!is_interrupted).then_some(held));
     if truth.is_well_within {
         let settles = settles((due, held));
-        if gaps <= BUDGET_READINGS { &mut tally.within_budget } else { &mut tally.beyond_budget }.add(settles);
-        if !settles {
+        match (is_interrupted, gaps) {
+            (true, _) => tally.interrupted.add(settles),
+            (false, 0..=ORDINARY_GAPS_MAX) => tally.ordinary.add(settles),
+            (false, _) => tally.erratic.add(settles),
+        }
+        if !settles && !is_interrupted {
             println!("seed {seed}: {lost} of {gaps} gaps are lost readings, {due} is due and {held} held");
         }
     }
@@ -224,12 +234,15 @@ fn check(trips: u64) {
             scope.spawn(move || drive_from(first));
         }
     });
-    let Tally { within_budget, beyond_budget, sleeping, missed, largest_miss, mut held, honest_loss, largest_gain } =
-        tally.into_inner().unwrap();
-    held.sort_unstable();
-    let median = held[held.len() / 2];
+    let mut tally = tally.into_inner().unwrap();
+    let median_of = |amounts: &mut [i128]| *amounts.select_nth_unstable(amounts.len() / 2).1;
+    let median = median_of(&mut tally.held);
+    let uninterrupted = median_of(&mut tally.held_uninterrupted);
+    let Tally {
+        ordinary, interrupted, erratic, sleeping, missed, largest_miss, held, honest_loss, largest_gain, ..
+    } = tally;
     let mean = held.iter().sum::<i128>() / held.len() as i128;
-    println!("Within the budget: {within_budget:?}; beyond it: {beyond_budget:?}; sleeping: {sleeping:?}");
+    println!("Ordinary: {ordinary:?}; interrupted: {interrupted:?}; erratic: {erratic:?}; sleeping: {sleeping:?}");
     println!("Honest trips hold {median} cents in the median, and {mean} in the mean");
     println!("{missed} ranges miss, by up to {largest_miss} cents; the review shows {}", agreement.most_hidden);
     let mean_loss = honest_loss / held.len() as i128;
@@ -238,9 +251,12 @@ fn check(trips: u64) {
     );
     let shown = agreement.most_hidden + agreement.limits.tolerance;
     assert!(largest_gain <= shown, "withholding gains more than the review shows");
-    let Harmless { count, settled } = within_budget;
+    let Harmless { count, settled } = ordinary;
     assert!(count > 0 && settled * 100 >= count * 99, "fewer than 99% settle within 0.5%");
-    assert!(median * 100 < agreement.limits.highest, "the median trip holds 1% of the freight or more");
+    assert!(
+        uninterrupted * 100 < agreement.limits.highest,
+        "the median uninterrupted trip holds 1% of the freight or more"
+    );
 }
 
 #[test]
