@@ -95,7 +95,7 @@ interface IAgreements {
         NotPending,
         /// The parties, the terms' code, the currency, and whether the agreement is public or confidential cannot change.
         Fixed,
-        /// Boundaries, payees, items and shared streams can only be appended.
+        /// Boundaries, payees, items and shared streams can only be appended, but the last boundary can also move to a later time.
         Order,
         /// It would take effect or end the agreement in a period that is already decided; correct that period's bill instead.
         Decided,

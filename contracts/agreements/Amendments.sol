@@ -294,7 +294,8 @@ abstract contract Amendments is Offers {
     }
 
     function _difference(Agreement storage self, Offer calldata current, Offer calldata offer) private view returns (Difference memory found) {
-        found.reschedules = offer.timing.boundaries.length != current.timing.boundaries.length || offer.timing.earlyEnd != current.timing.earlyEnd;
+        // The last boundary moves if periods are appended, or if the last period is extended.
+        found.reschedules = _lastBoundary(offer) != _lastBoundary(current) || offer.timing.earlyEnd != current.timing.earlyEnd;
         bool hasNewLimits = offer.money.maxCharge != current.money.maxCharge || offer.money.maxCredit != current.money.maxCredit;
         bool bindsLonger = offer.timing.minimumEnd > current.timing.minimumEnd || offer.timing.noticeSeconds > current.timing.noticeSeconds;
         found.fundsAnew = found.reschedules || hasNewLimits || bindsLonger;
@@ -309,6 +310,10 @@ abstract contract Amendments is Offers {
         if (offer.referee == address(0)) return found;
         if (!hasLumpSums) found.standInUntil = type(uint40).max;
         else if (_isWithinLimits(self, offer)) found.standInUntil = uint40(_boundary(offer, offer.amendment.period + 1) + offer.timing.correctionSeconds);
+    }
+
+    function _lastBoundary(Offer calldata offer) private pure returns (uint64) {
+        return offer.timing.boundaries[offer.timing.boundaries.length - 1];
     }
 
     /// @dev Returns whether an amendment corrects a period to an amount that the period could have had.
@@ -361,12 +366,14 @@ abstract contract Amendments is Offers {
         _check(amendment.isCorrection ? self.periods[amendment.period].stage == Stage.Settled : amendment.period == 0, AmendmentFault.Correction);
     }
 
-    /// @dev Returns whether every index of the current offer keeps its meaning.
+    /// @dev Returns whether every index of the current offer keeps its meaning. Of its boundaries, only the last can move, to a later time.
     function _appends(Offer calldata current, Offer calldata offer) private pure returns (bool) {
         uint64[] calldata times = current.timing.boundaries;
         if (offer.itemCount < current.itemCount || offer.timing.boundaries.length < times.length) return false;
         if (offer.payees.length < current.payees.length || offer.streams.length < current.streams.length) return false;
-        for (uint256 i = 0; i < times.length; i++) if (offer.timing.boundaries[i] != times[i]) return false;
+        uint256 last = times.length - 1;
+        for (uint256 i = 0; i < last; i++) if (offer.timing.boundaries[i] != times[i]) return false;
+        if (offer.timing.boundaries[last] < times[last]) return false;
         for (uint256 i = 0; i < current.payees.length; i++) if (offer.payees[i] != current.payees[i]) return false;
         for (uint256 i = 0; i < current.streams.length; i++) {
             if (offer.streams[i].stream != current.streams[i].stream || offer.streams[i].device != current.streams[i].device) return false;

@@ -83,6 +83,21 @@ def a_delivered_shipment_settles_as_soon_as_the_logger_fills_its_gap(world):
     assert [deal.total() for deal in deals] == [FREIGHT] * 2
 
 
+def a_late_truck_gets_two_more_hours(world):
+    """The period ends an hour before the delivery. The parties extend it before its end, after it, or never."""
+    before, after, never = (agree(world, trip(), is_private, period="7h") for is_private in [False, True, False])
+    extension = {"end": text_of(START + 9 * HOUR)}
+    yield START + 6 * HOUR
+    changes = before.amend(extension)["changes"]
+    assert "Length of period 1" in [it["label"] for it in changes], changes
+    yield START + DAY
+    assert after.details()["periods"][0]["stage"] == "open"
+    after.amend(extension)
+    for deal in [before, after]:
+        assert (yield from deal.settled()) == FREIGHT
+    assert (yield from never.settled()) == 0
+
+
 def a_gap_that_the_shipper_causes_costs_the_carrier_no_more_than_its_review_showed(world):
     """The shipper jams the logger of a harmless trip. The carrier bears gaps, but has a cap or asks the referee."""
     ignored, ruled, conceded = (agree(world, outside(trip())) for _ in range(3))
@@ -126,6 +141,7 @@ STORIES = [
     a_carrier_gains_nothing_by_withholding_the_readings_of_a_frozen_load,
     an_outage_of_two_hours_costs_nothing_if_the_logger_resends,
     a_delivered_shipment_settles_as_soon_as_the_logger_fills_its_gap,
+    a_late_truck_gets_two_more_hours,
     a_gap_that_the_shipper_causes_costs_the_carrier_no_more_than_its_review_showed,
     an_absent_arbiter_is_replaced_but_time_alone_decides_nothing,
 ]

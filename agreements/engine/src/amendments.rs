@@ -8,7 +8,7 @@ use crate::{
     invoicing::{self, Invoicing},
     mandates::Signer,
     names::currency_of,
-    record::terms,
+    record::{rules_of_draft, terms},
     registry::Registry,
     review::examine,
     signing::proposing,
@@ -50,7 +50,8 @@ pub fn draft_amendment(engine: &Agreements, viewer: &Viewer, request: AmendmentR
     let terms = terms(engine, &agreement)?;
     let currency = currency_of(engine, current)?;
     let state = &agreement.state;
-    let in_force = InForce { id, offer: current, annex: &annex, state, terms: &terms, currency: &currency };
+    let rules = rules_of_draft(engine)?;
+    let in_force = InForce { id, offer: current, annex: &annex, state, terms: &terms, currency: &currency, rules };
     let mut draft = AmendmentDraft::new(&registry, in_force, &file, signer.party)?;
     draft.disclose(registry.prove_devices(&draft.offer)?);
     let encoded = draft.seal()?;

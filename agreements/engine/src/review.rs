@@ -198,8 +198,7 @@ pub(crate) fn examine(
     let replaced =
         amended.zip(old_annex.as_deref()).and_then(|(agreement, annex)| replaced(agreement, replaces, annex));
     let keeps_notice = |old: &&Replaced<'_>| {
-        old.offer.timing.boundaries.len() == offer.timing.boundaries.len()
-            && old.offer.timing.earlyEnd == offer.timing.earlyEnd
+        old.offer.timing.boundaries == offer.timing.boundaries && old.offer.timing.earlyEnd == offer.timing.earlyEnd
     };
     let end = replaced.as_ref().filter(keeps_notice).map_or(offer.end(), |it| it.end);
 

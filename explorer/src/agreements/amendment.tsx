@@ -66,6 +66,7 @@ const CHANGES: Record<string, Change> = {
     Fields: (props) => <><p class="whole">No period will be billed.</p><SumFields {...props} label="Fee" /><ExpiryField {...props} /></>,
   },
   extend: { title: "Extend the agreement", isPossible: isActive, Fields: ({ field, details }) => <Input place={field("periods")} label="Number of periods" type="count" required help={`The new total. It is ${details.periods.length} now.`} /> },
+  prolong: { title: "Extend the last period", isPossible: isActive, Fields: (props) => <><TimeField {...props} name="end" label="New end" required help="Fixed charges and allowances stay the same." /><SumFields {...props} label="Fee" /></> },
   correct: {
     title: "Correct a bill",
     isPossible: (details) => settledPeriods(details).length > 0,

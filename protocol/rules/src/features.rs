@@ -5,5 +5,7 @@ parameters! {
     Features {
         /// A contract gets each firing once and in order. No burst, failure or lack of funds loses one.
         owed_firings: bool,
+        /// The Agreements contract lets an amendment move the end of the last period to a later time.
+        longer_last_period: bool,
     }
 }

@@ -69,7 +69,7 @@ pub struct AmendmentFile {
     /// The items that are no longer billed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<ItemChoice>,
-    /// The time at which the agreement ends, which can be within a period.
+    /// The time at which the agreement ends. It can be within a period, or extend the last one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<String>,
     /// Whether to end the agreement at its start, so that no period is billed.

@@ -61,7 +61,7 @@ pub(super) fn is_outdated(head: &Head<'_>, offer: &Offer, current: &Offer, state
 fn applies(offer: &Offer, current: &Offer, state: &AgreementState, decided: u16) -> bool {
     let timing = &offer.timing;
     let before = &current.timing;
-    let reschedules = timing.boundaries.len() != before.boundaries.len() || timing.earlyEnd != before.earlyEnd;
+    let reschedules = timing.boundaries != before.boundaries || timing.earlyEnd != before.earlyEnd;
     let has_new_limits =
         offer.money.maxCharge != current.money.maxCharge || offer.money.maxCredit != current.money.maxCredit;
     let binds_longer = timing.minimumEnd > before.minimumEnd || timing.noticeSeconds > before.noticeSeconds;
@@ -116,6 +116,7 @@ mod tests {
         // An end at a boundary makes the period before it the last one.
         assert_eq!([100, 200, 201].map(|end| lasts(|it| it.timing.earlyEnd = end)), [Some(0), Some(0), Some(1)]);
         assert_eq!(lasts(|it| it.timing.boundaries.push(500)), Some(2));
+        assert_eq!(lasts(|it| it.timing.boundaries[3] = 450), Some(2));
         assert_eq!(lasts(|it| it.money.maxCharge = 1), Some(2));
         assert_eq!(lasts(|it| it.amendment.isCorrection = true), Some(3));
     }

@@ -231,6 +231,9 @@ impl AmendmentDraft<'_> {
             given: Drafter::new(chain, &given, current.terms, current.currency, boundaries.clone())?,
         };
 
+        // More time in one period can cost more than its limits allow, and has more readings.
+        let has_longer_period = !boundaries.starts_with(&current.offer.timing.boundaries);
+
         let field = if file.parameters.is_empty() { "amendment" } else { "parameters" };
         let undecided = self.undecided_start(field)?;
         let time = if file.parameters.is_empty() { None } else { Some(self.time_of_parameters()?) };
@@ -271,7 +274,7 @@ impl AmendmentDraft<'_> {
                     self.changes_bills_after(time);
                 }
             }
-            if item != old && is_billed_after(undecided) {
+            if (item != old || has_longer_period) && is_billed_after(undecided) {
                 self.fit_limits(&drafters, &old, &mut item, undecided)?;
             }
             if has_limits && is_chosen && is_billed_after(undecided) {
@@ -342,7 +345,7 @@ impl AmendmentDraft<'_> {
     }
 
     /// Returns whether the parts of a period add up to its bill. Terms with a fixed price would bill that twice.
-    fn can_cut(&self) -> bool {
+    pub(super) fn can_cut(&self) -> bool {
         let current = self.current;
         if let Some(template) = templates::by_code_hash(current.offer.termsHash) {
             return ["metered", "availability"].contains(&template.name.as_str());

@@ -28,6 +28,7 @@ use pervade_contracts::agreements::{
 use pervade_rpc_types::{
     AmendmentFile, InvoiceParty, InvoiceSettings, ProvedDevice, ScheduledParameters, Sentence, sentence,
 };
+use pervade_rules::Rules;
 use serde_json::{Map, Value, json};
 
 /// The default time for which an amendment can be signed. A referee or a household may take that long.
@@ -52,6 +53,8 @@ pub struct InForce<'a> {
     pub terms: &'a Terms,
     /// The currency.
     pub currency: &'a Currency,
+    /// The rules of the next block, which say what the contract accepts. Bills keep those of `terms`.
+    pub rules: &'a Rules,
 }
 
 /// An amendment that is not on chain yet.

@@ -54,23 +54,48 @@ impl AmendmentDraft<'_> {
             let reason = sentence!("a party has given notice for {}; make a new offer", self.show_time(ends_now));
             return Err(invalid(field, reason));
         }
-        let last = self.offer.timing.boundaries.last().copied().unwrap_or_default();
-        if end > last {
-            let reason =
-                sentence!("the last period ends at {}; raise {} first", self.show_time(last), say::code("periods"));
-            return Err(invalid(field, reason));
-        }
-
         if end == current.end() {
             return Err(invalid(field, sentence!("the agreement already ends at {}", self.show_time(end))));
         }
-        self.offer.timing.earlyEnd = if end == last { 0 } else { end };
+
+        let last = self.offer.timing.boundaries.last().copied().unwrap_or_default();
+        if end > last {
+            self.extend_last_period(end)?;
+        }
+        self.offer.timing.earlyEnd = if end < last { end } else { 0 };
         self.changes_bills_after(end.min(ends_now));
 
         // Otherwise the other party could take the service beyond that end, and then accept it.
         if file.expiry.is_none() && end < ends_now {
             self.offer.timing.expiry = self.offer.timing.expiry.min(default_expiry(end, self.chain.now()));
         }
+        Ok(())
+    }
+
+    /// Moves the last boundary to a later time.
+    fn extend_last_period(&mut self, end: u64) -> Result<(), OfferError> {
+        let [.., start, last] = self.offer.timing.boundaries[..] else { return Ok(()) };
+        let shown = self.show_time(last);
+        let periods = say::code("periods");
+        if !self.current.rules.features.longer_last_period {
+            let reason = sentence!(
+                "the last period ends at {}, and only protocol version 4 can extend it; raise {} first",
+                shown,
+                periods
+            );
+            return Err(invalid("end", reason));
+        }
+        // A supply that is to run for another year would otherwise get one bill, with one month's fee.
+        if end - last >= last - start && self.can_cut() {
+            let reason = sentence!(
+                "the last period ends at {}, and would be twice as long or more for the same fee; raise {} first",
+                shown,
+                periods
+            );
+            return Err(invalid("end", reason));
+        }
+        self.offer.timing.boundaries.pop();
+        self.offer.timing.boundaries.push(end);
         Ok(())
     }
 
@@ -87,7 +112,7 @@ impl AmendmentDraft<'_> {
         let period = self.description.period.as_deref().ok_or(unknown).at("periods")?;
         let all = calendar::boundaries(known[0], period, count, &self.zone).at("periods")?;
         if !all.starts_with(known) {
-            return Err(invalid("periods", unknown));
+            return Err(invalid("periods", "the periods do not follow the offer's calendar; make a new offer"));
         }
         let end = all[count as usize];
         self.offer.timing.boundaries = all;

@@ -15,6 +15,7 @@ struct Deal {
     offer: Offer,
     annex: Annex,
     state: AgreementState,
+    rules: &'static Rules,
 }
 
 impl Deal {
@@ -46,7 +47,7 @@ impl Deal {
             notes: 0,
             notedBlock: 0,
         };
-        Self { world, offer, annex, state }
+        Self { world, offer, annex, state, rules: Rules::LATEST }
     }
 
     fn private(changes: Value) -> Self {
@@ -68,7 +69,7 @@ impl Deal {
         let file: AmendmentFile = serde_json::from_value(file).unwrap();
         let Self { offer, annex, state, .. } = self;
         let currency = &Currency::iso("EUR").unwrap();
-        let current = InForce { id: 7, offer, annex, state, terms: self.terms(), currency };
+        let current = InForce { id: 7, offer, annex, state, terms: self.terms(), currency, rules: self.rules };
         let mut draft = AmendmentDraft::new(&self.world, current, &file, account("buyer"))?;
         let encoded = draft.seal()?;
         Ok((draft.offer, draft.annex, encoded))
@@ -246,8 +247,35 @@ fn an_end_or_a_cancellation_keeps_the_annex() {
         assert_eq!(offer.amendment.lumpSums, if periods == 0 { vec![2_500] } else { Vec::new() });
     }
     deal.refuses(json!({"end": "now"}), "cancel it instead");
-    deal.refuses(json!({"end": "+73h"}), "raise `periods` first");
     deal.refuses(json!({"parameters": day_price("0.34"), "reason": "None"}), "changes nothing");
+}
+
+#[test]
+fn a_later_end_extends_the_last_period() {
+    let mut trip = Deal::new("cold-chain", json!({"periods": 1}));
+    for hours in [26, 72] {
+        let (offer, annex, _) = trip.draft(json!({"end": format!("+{hours}h")})).unwrap();
+        assert_eq!((offer.timing.boundaries, offer.timing.earlyEnd), (vec![NOW, NOW + hours * HOUR], 0));
+        assert_eq!((offer.amendment.time, annex.items), (NOW + 24 * HOUR, trip.annex.items.clone()));
+        assert!(offer.maxReadings > trip.offer.maxReadings);
+    }
+    trip.rules = Rules::V3;
+    trip.refuses(json!({"end": "+26h"}), "only protocol version 4 can extend it");
+
+    // A supply gets further periods instead of one that is twice as long. An extension also replaces an early end.
+    let mut supply = Deal::new("metered", json!({}));
+    supply.refuses(json!({"end": "+96h"}), "raise `periods` first");
+    let highest = supply.annex.items[0].highest;
+    supply.amend(json!({"end": "+60h"}));
+    supply.amend(json!({"end": "+95h"}));
+    assert_eq!(supply.offer.timing.boundaries, [0, 24, 48, 95].map(|hours| NOW + hours * HOUR));
+    assert_eq!(supply.offer.end(), NOW + 95 * HOUR);
+    // The meter can use almost twice as much in 47 hours.
+    assert!(supply.annex.items[0].highest > highest * 9 / 5);
+    assert_eq!(supply.offer.money.maxCharge, supply.annex.max_charge());
+    supply.refuses(json!({"periods": 4}), "do not follow the offer's calendar");
+    supply.decide(3);
+    supply.refuses(json!({"end": "+96h"}), "all periods are decided");
 }
 
 #[test]
@@ -257,6 +285,7 @@ fn no_schedule_undoes_a_notice() {
     deal.state.maxPeriods = 2;
     deal.refuses(json!({"end": "+49h"}), "has given notice");
     deal.refuses(json!({"periods": 4}), "has given notice");
+    deal.refuses(json!({"end": "+73h"}), "has given notice");
     assert!(deal.draft(json!({"end": "+48h"})).is_ok());
 }
 

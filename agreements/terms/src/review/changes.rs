@@ -134,9 +134,15 @@ impl Changes<'_> {
         }
 
         let [before, after] = [old, offer].map(|it| &it.timing.boundaries);
-        if before != after {
-            let kept = before.iter().zip(after).take_while(|(a, b)| a == b).count();
-            let ends = Sentence::join(after[kept..].iter().map(|it| self.time(*it)), ", ");
+        if let [.., start, old_end] = before[..]
+            && let Some(&new_end) = after.get(before.len() - 1).filter(|it| **it != old_end)
+        {
+            let [old_length, new_length] = [old_end, new_end].map(|it| say::duration(it.saturating_sub(start)));
+            let new_length = sentence!("{}, with the same fixed charges and allowances", new_length);
+            self.add(sentence!("Length of period {}", before.len() - 1), [old_length, new_length]);
+        }
+        if before.len() != after.len() {
+            let ends = Sentence::join(after.iter().skip(before.len()).map(|it| self.time(*it)), ", ");
             let [before, after] = [before, after].map(|it| it.len().saturating_sub(1));
             self.add(
                 "Planned periods",

@@ -564,6 +564,18 @@ fn single_losses_are_forgiven_up_to_their_share_and_then_use_the_budget() {
 }
 
 #[test]
+fn a_late_truck_is_paid_once_its_period_is_extended() {
+    // The truck arrives an hour after the end.
+    let track = (0..=100).map(|n| message(n as u64, START + 300 * n as u64, arriving(84)(n).unwrap()));
+    let probe = (0..=100).map(|n| message(n, START + 300 * n, 500));
+    let trip = [track.collect(), probe.collect()];
+    let mut extended = agreement(json!({}));
+    assert_eq!(outcome(&extended, &trip), (0..=180_000, 0));
+    extended.boundaries[1] += 7_200;
+    assert_eq!(extended.pay(&trip), PAID);
+}
+
+#[test]
 fn dropping_the_readings_of_open_doors_in_every_hour_gains_nothing() {
     // A day has a stop of 25 minutes at 14 °C in each of 20 hours. By the default penalties, that costs 470 minutes at
     // 100.00 per hour, and 500.00 for the mean.

@@ -125,7 +125,7 @@ pub struct EndArgs {
     /// The agreement and the party.
     #[command(flatten)]
     pub proposal: ProposalArgs,
-    /// Propose to end at this time, which can be within a period [default: give notice, which needs no consent]
+    /// Propose to end at this time, which can be within a period or extend the last one [default: give notice, which needs no consent]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     pub at: Option<String>,
     /// Propose to cancel the agreement, so that no period is billed

@@ -59,7 +59,7 @@ impl Deal {
         };
         let (_, terms, currency) = &self.world.parsed();
         let file = serde_json::from_value(file).unwrap();
-        let current = InForce { id: 7, offer, annex, state, terms, currency };
+        let current = InForce { id: 7, offer, annex, state, terms, currency, rules: pervade_rules::Rules::LATEST };
         let mut draft = AmendmentDraft::new(&self.world, current, &file, account("seller")).unwrap();
         draft.seal().unwrap();
         Draft { offer: draft.offer, annex: draft.annex }
@@ -184,7 +184,7 @@ fn every_field_that_changes_has_a_row() {
     fn details(draft: &mut Draft, member: &str) {
         draft.annex.details = draft.annex.details.replacen('{', &format!("{{{member},"), 1);
     }
-    let tricks: [(fn(&mut Draft), &str); 31] = [
+    let tricks: [(fn(&mut Draft), &str); 32] = [
         (|it| it.offer.payees[0] = account("thief"), "Payee 1"),
         (|it| it.offer.arbiter = account("bank"), "Arbiter"),
         (|it| it.offer.referee = account("bank"), "Referee"),
@@ -195,6 +195,7 @@ fn every_field_that_changes_has_a_row() {
             "Shared private",
         ),
         (|it| it.offer.timing.earlyEnd = NOW + 3 * DAY, "Agreed early end"),
+        (|it| *it.offer.timing.boundaries.last_mut().unwrap() += 1, "Length of period"),
         (|it| it.offer.timing.minimumEnd = NOW + DAY, "Minimum term"),
         (|it| it.offer.timing.noticeSeconds = 1, "Notice"),
         (|it| it.offer.timing.marginSeconds += 1, "Margin"),

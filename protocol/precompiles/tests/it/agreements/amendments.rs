@@ -56,6 +56,47 @@ fn an_early_end_cuts_its_period_and_frees_the_later_ones() {
 }
 
 #[test]
+fn a_longer_last_period_is_open_again_at_any_undecided_stage() {
+    for stage in [Stage::Open, Stage::Closed, Stage::Disputed] {
+        let mut deal = Deal::new(1).private(SUPPLIER).started();
+        deal.run_to(0, stage);
+        let old_end = deal.end(0);
+        deal.change(longer_last_period);
+        let end = old_end + 10 * PERIOD;
+        assert_eq!((deal.period(0).stage, deal.readers()), (Stage::Open, vec![(2, START - 3, end + 4)]));
+
+        // The old end starts no waiting time, and takes no statement.
+        assert!(deal.proceed(0).is_err());
+        let early = deal.bill(0, &[(0, 0)]);
+        fails(deal.state(CUSTOMER, 0, &early), &abi::InvalidStatement { fault: abi::StatementFault::Early });
+        deal.agree_at(0, Stage::Open, &[(100, 0)]);
+        assert_eq!((deal.agreement().phase, deal.credits(PARTIES)), (Phase::Ended, [100 + DEPOSIT, DEPOSIT]));
+    }
+}
+
+#[test]
+fn the_last_period_gets_longer_only_in_version_4_and_only_until_it_is_decided() {
+    for rules in [pervade_contracts::Rules::V3, pervade_contracts::Rules::LATEST] {
+        let mut deal = Deal::under(rules, 2).started();
+        let offer = deal.draft(SUPPLIER, longer_last_period);
+        if !rules.features.longer_last_period {
+            fails(deal.amend(&offer), &invalid(Order));
+            continue;
+        }
+        deal.amend(&offer).unwrap();
+        deal.agree_at(0, Stage::Open, &[(80, 0)]);
+        deal.agree_at(1, Stage::Closed, &[(0, 100)]);
+        fails(deal.sign(&offer), &invalid(Decided));
+    }
+
+    // Nor can a party undo a notice with an older proposal.
+    let mut deal = Deal::new(2).started();
+    let offer = deal.suggest(SUPPLIER, longer_last_period);
+    deal.give_notice(SUPPLIER).unwrap();
+    fails(deal.sign(&offer), &invalid(Outdated));
+}
+
+#[test]
 fn an_amendment_never_applies_to_a_decided_period() {
     let boundary = START + PERIOD;
     let changes: [(fn(&mut Offer, u64), u64); 2] =
@@ -184,7 +225,7 @@ fn lower_limits_leave_the_funds_of_a_held_amount_and_a_reserve() {
 
 #[test]
 fn an_amendment_keeps_the_identity_and_the_indexes_of_an_agreement() {
-    let cases: [(abi::AmendmentFault, fn(&mut Offer)); 13] = [
+    let cases: [(abi::AmendmentFault, fn(&mut Offer)); 14] = [
         (Outdated, |it| it.amendment.agreement = 2),
         (Outdated, |it| it.amendment.replaces = B256::ZERO),
         (Fixed, |it| it.customer = OPERATOR),
@@ -195,6 +236,7 @@ fn an_amendment_keeps_the_identity_and_the_indexes_of_an_agreement() {
         (Order, |it| it.payees = vec![PAYEE, SUPPLIER]),
         (Order, |it| it.itemCount = 1),
         (Order, |it| it.timing.boundaries[1] += 1),
+        (Order, |it| it.timing.boundaries[2] -= 1),
         (Order, |it| it.timing.boundaries.truncate(2)),
         (Order, |it| it.streams[0].device = B256::ZERO),
         (abi::AmendmentFault::Correction, |it| it.amendment.period = 1),
@@ -264,10 +306,11 @@ fn an_amendment_waits_only_for_those_of_whom_it_asks_more() {
     deal.set_policy(OPERATOR, &PARTIES, ROLE_OWNER);
     let mut deal = deal.started();
     [ARBITER, REFEREE, OPERATOR].into_iter().for_each(|account| deal.set_policy(account, &PARTIES, 0));
-    let cases: [(fn(&mut Offer), &[Address]); 7] = [
+    let cases: [(fn(&mut Offer), &[Address]); 8] = [
         (|it| new_items(it, START), &[]),
         (|it| it.timing.earlyEnd = START + 1, &[]),
         (one_more_period, &[ARBITER, REFEREE, OPERATOR]),
+        (longer_last_period, &[ARBITER, REFEREE, OPERATOR]),
         (|it| it.timing.marginSeconds += 1, &[OPERATOR]),
         (|it| it.streams[0].from -= 1, &[OPERATOR]),
         (|it| it.arbiter = GATEWAY, &[GATEWAY, OPERATOR]),
@@ -295,7 +338,7 @@ fn the_referee_signs_a_new_source_in_place_of_a_party_that_refuses() {
 #[test]
 fn the_referee_cannot_sign_a_new_bargain_or_share_a_partys_stream() {
     let mut deal = Deal::new(2).private(SUPPLIER).started();
-    let changes: [fn(&mut Offer); 9] = [
+    let changes: [fn(&mut Offer); 10] = [
         |it| it.money.maxCharge += 1,
         |it| it.money.gapBearer = Bearer::Customer,
         |it| it.timing.earlyEnd = START,
@@ -305,6 +348,7 @@ fn the_referee_cannot_sign_a_new_bargain_or_share_a_partys_stream() {
         |it| it.itemCount += 1,
         |it| it.amendment.lumpSums = vec![1],
         one_more_period,
+        longer_last_period,
     ];
     for change in changes {
         let offer = deal.suggest(SUPPLIER, change);

@@ -114,6 +114,11 @@ fn offer(start: u64, periods: u64) -> Offer {
 impl Deal {
     /// Returns a permissioned chain whose arbiter and referee consent by policy, with an offer that is not made yet.
     fn new(periods: u64) -> Self {
+        Self::under(pervade_contracts::Rules::LATEST, periods)
+    }
+
+    /// Like [`Self::new`], on a chain that starts with some rules.
+    fn under(rules: &pervade_contracts::Rules, periods: u64) -> Self {
         let validator =
             |key: Device| ValidatorConfig { account: key.signer.address(), public_key: key.key(), power: 1 };
         let mut chain = PervadeConfig::new((1..=4).map(Device::new).map(validator).collect(), 200_000_000);
@@ -126,6 +131,7 @@ impl Deal {
         ];
         chain.members = members.into();
         chain.permissions = PermissionRule::On;
+        chain.protocol_version = rules.version;
         let token = hex::decode(include_str!("../../../../../tests/contracts/OddToken.hex").trim()).unwrap();
         // The file is read at run time, so that a change to the contract can be tried without compiling Rust.
         let contract =
@@ -566,6 +572,10 @@ fn new_items(offer: &mut Offer, time: u64) {
 fn one_more_period(offer: &mut Offer) {
     let boundaries = &mut offer.timing.boundaries;
     boundaries.push(boundaries[boundaries.len() - 1] + PERIOD);
+}
+
+fn longer_last_period(offer: &mut Offer) {
+    *offer.timing.boundaries.last_mut().unwrap() += 10 * PERIOD;
 }
 
 fn correction(offer: &mut Offer, period: u16, lump_sums: &[i128]) {
