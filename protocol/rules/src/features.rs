@@ -7,5 +7,7 @@ parameters! {
         owed_firings: bool,
         /// A `Published` trigger marks late readings and ignores repeats, and a limit on a property without numbers is refused.
         checked_readings: bool,
+        /// The Agreements contract lets an amendment move the end of the last period to a later time.
+        longer_last_period: bool,
     }
 }
