@@ -52,6 +52,25 @@ interface IThings is IPrecompile {
 
     enum Comparison { Less, LessOrEqual, Equal, NotEqual, GreaterOrEqual, Greater }
 
+    /// @notice What has happened to a correction.
+    enum CorrectionStep { Made, Accepted, Withdrawn }
+
+    /// @notice The reason for InvalidCorrection.
+    enum CorrectionFault {
+        /// Its range must end after its start, and not in the future.
+        Range,
+        /// Its range must not start before the caller got the thing.
+        EarlierOwner,
+        /// Only a private fleet takes a device, so name a public device as the thing.
+        Device,
+        /// Its reason must have 1 to 256 bytes.
+        Reason,
+        /// No correction has this ID.
+        Unknown,
+        /// It has been withdrawn.
+        Withdrawn
+    }
+
     /// @notice The reason for InvalidRequest.
     enum RequestFault {
         /// No mapping has this mappingId; define the mapping first, or use zero for the raw response.
@@ -274,6 +293,9 @@ interface IThings is IPrecompile {
     event MessagesSkipped(bytes32 indexed thing, uint256 indexed triggerId, uint64 messages);
     event BindingGranted(bytes32 indexed thing, address indexed consumer, uint64 expiry);
     event BindingReleased(bytes32 indexed thing, address indexed consumer);
+    /// @param thing The single thing or the fleet whose readings the correction covers.
+    /// @param change The number of earlier CorrectionChanged events on the chain.
+    event CorrectionChanged(uint64 indexed id, bytes32 indexed thing, CorrectionStep step, address account, uint64 change);
     event Funded(address indexed account, uint256 value);
     event Withdrawn(address indexed account, address to, uint256 value);
 
@@ -343,6 +365,8 @@ interface IThings is IPrecompile {
     error Bound(uint64 until);
     /// @notice A binding grant must include the watch operation and expire in the future.
     error InvalidBindingGrant();
+    /// @notice The correction is invalid. {fault}.
+    error InvalidCorrection(CorrectionFault fault);
     /// @notice Account {consumer} has no binding grant on this thing.
     error NotBound(address consumer);
     /// @notice The consumer's version is {current}, where 0 means that it is not a service. Check its code, and grant to that version.
@@ -394,6 +418,18 @@ interface IThings is IPrecompile {
     /// @notice Counts the readings of the caller's public thing or fleet from the next block on, so that proof bundles can show that
     /// none is missing. It adds gas to each message, and cannot be undone.
     function countReadings(bytes32 thing) external;
+    /// @notice Marks readings of the caller's thing or fleet as invalid, so that queries and exports leave them out. The readings stay, and
+    /// bills, triggers and the latest values of contracts do not change. It needs protocol version 4.
+    /// @param device The tag of one device of a private fleet, or zero.
+    /// @param property The only property to mark, or zero for all.
+    /// @param toTimeMs The first event time after the range, in Unix milliseconds.
+    /// @param reason A text that all members can read.
+    /// @return id The number of the correction, from 1.
+    function invalidateReadings(bytes32 thing, bytes32 device, bytes32 property, uint64 fromTimeMs, uint64 toTimeMs, string calldata reason) external returns (uint64 id);
+    /// @notice Makes the nodes of the caller's member apply another member's correction.
+    function acceptCorrection(uint64 id) external;
+    /// @notice Ends a correction for everyone. The caller must be its author or the thing's owner.
+    function withdrawCorrection(uint64 id) external;
     /// @notice Allows `consumer` to use the thing until `expiry`.
     /// @param operations A bit mask with 1 << uint8(Operation) for each operation, and 1 << 3 to watch the thing with triggers.
     function grant(bytes32 thing, address consumer, uint8 operations, uint64 expiry) external;

@@ -7,6 +7,7 @@
 //!             agreements  the hashes, the annex and the deposits of agreements
 //!             batch       the encoding of batches of messages
 //!             columns     the row format of the Contract Database
+//!             corrections the ranges of readings that owners have marked as invalid
 //!             counts      the slots that count the readings of a public device
 //!             fleet       Thing Descriptions derived from a Thing Model
 //!             limits      the limits that no protocol version changes
@@ -30,6 +31,7 @@ pub mod addresses;
 pub mod agreements;
 pub mod batch;
 mod columns;
+pub mod corrections;
 pub mod counts;
 mod errors;
 pub mod fleet;

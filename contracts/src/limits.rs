@@ -4,6 +4,9 @@ use crate::Rules;
 /// The transaction gas limit that every chain supports (EIP-7825). A chain may allow more.
 pub const TRANSACTION_GAS_MAX: u64 = 1 << 24;
 
+/// The maximum size in bytes of the reason for a correction.
+pub const CORRECTION_REASON_BYTES_MAX: usize = 256;
+
 /// The maximum size in bytes of the body of a message that nodes relay between gateways. It holds a batch and a header.
 pub const RELAY_BODY_BYTES_MAX: usize = Rules::LATEST.limits.batch_bytes_max + 1_024;
 /// The time after which a relayed message expires, in milliseconds. Its time may also lie this far in the future.

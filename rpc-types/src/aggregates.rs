@@ -39,7 +39,7 @@ pub struct AggregatePage {
     pub next: Option<Bytes>,
 }
 
-/// The summary of the observations in one interval that have the same property, unit and scale.
+/// The summary of the observations in one interval that have the same subject, property, unit and scale.
 ///
 /// The numbers are in units of `10^exponent`. In JSON they are decimal strings, such as `"21.50"`.
 ///
@@ -50,6 +50,8 @@ pub struct AggregatePage {
 pub struct Aggregate {
     /// The start of the interval, in Unix milliseconds.
     pub start_time_ms: u64,
+    /// The subject. It is absent if the things report about themselves, or if the query merges subjects.
+    pub subject: Option<B256>,
     /// The property's ID.
     pub property: B256,
     /// The property's IRI, or `None` if its model is not available.
@@ -72,8 +74,8 @@ pub struct Aggregate {
 
 impl Aggregate {
     /// Returns the key that orders aggregates. Those with equal keys belong together.
-    pub fn key(&self) -> (u64, B256, String, i8) {
-        (self.start_time_ms, self.property, self.unit.clone(), self.exponent)
+    pub fn key(&self) -> (u64, B256, String, i8, Option<B256>) {
+        (self.start_time_ms, self.property, self.unit.clone(), self.exponent, self.subject)
     }
 
     /// Adds an aggregate with the same [`Self::key`] from another page.
@@ -129,6 +131,10 @@ fn parse_decimal(text: &str, exponent: i8) -> Option<I512> {
 struct AggregateJson {
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     start_time_ms: U64,
+    /// The subject. It is absent if the things report about themselves, or if the query merges subjects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    subject: Option<B256>,
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
     property: B256,
     iri: Option<String>,
@@ -146,9 +152,10 @@ impl From<Aggregate> for AggregateJson {
     fn from(aggregate: Aggregate) -> Self {
         let [min, max, sum] = [aggregate.min, aggregate.max, aggregate.sum].map(|number| aggregate.decimal(number));
         let mean = aggregate.mean();
-        let Aggregate { start_time_ms, property, iri, unit, exponent, count, possible_duplicates, .. } = aggregate;
+        let Aggregate { start_time_ms, subject, property, iri, unit, exponent, count, possible_duplicates, .. } =
+            aggregate;
         let start_time_ms = U64::from(start_time_ms);
-        Self { start_time_ms, property, iri, unit, exponent, count, possible_duplicates, min, max, sum, mean }
+        Self { start_time_ms, subject, property, iri, unit, exponent, count, possible_duplicates, min, max, sum, mean }
     }
 }
 
@@ -156,7 +163,8 @@ impl TryFrom<AggregateJson> for Aggregate {
     type Error = String;
 
     fn try_from(json: AggregateJson) -> Result<Self, String> {
-        let AggregateJson { start_time_ms, property, iri, unit, exponent, count, possible_duplicates, .. } = json;
+        let AggregateJson { start_time_ms, subject, property, iri, unit, exponent, count, possible_duplicates, .. } =
+            json;
         let number = |text: &str| {
             parse_decimal(text, exponent).ok_or_else(|| format!("{text} is not a number with exponent {exponent}"))
         };
@@ -164,7 +172,7 @@ impl TryFrom<AggregateJson> for Aggregate {
         let max = number(&json.max)?;
         let sum = number(&json.sum)?;
         let start_time_ms = start_time_ms.to();
-        Ok(Self { start_time_ms, property, iri, unit, exponent, count, possible_duplicates, min, max, sum })
+        Ok(Self { start_time_ms, subject, property, iri, unit, exponent, count, possible_duplicates, min, max, sum })
     }
 }
 
@@ -177,6 +185,7 @@ mod tests {
         let count = NonZeroU64::new(count).unwrap();
         Aggregate {
             start_time_ms: 0,
+            subject: None,
             property: B256::ZERO,
             iri: None,
             unit: "Cel".into(),

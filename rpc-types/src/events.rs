@@ -2,7 +2,7 @@
 //!
 //! A page ends at a position in the chain, so its cursor is valid on every node. What repeats among readings is
 //! listed once per page, and each reading is a short array that refers to those lists.
-use crate::{AgreementEvent, EventId, HistoryGap, RequestOperation, RequestStatus, TimeSource, TrustLevel};
+use crate::{AgreementEvent, Correction, EventId, HistoryGap, RequestOperation, RequestStatus, TimeSource, TrustLevel};
 use alloc::{
     collections::BTreeSet,
     format,
@@ -30,6 +30,20 @@ pub enum EventKind {
     Erasure,
     /// A step of an agreement.
     Agreement,
+    /// A correction of readings that is made, accepted or withdrawn.
+    Correction,
+}
+
+/// The readings that a page of events has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ReadingView {
+    /// All readings as they were published.
+    Original,
+    /// All but the repeats. No later block changes such a page, so its client applies the corrections itself.
+    Distinct,
+    /// All but the repeats, and the readings that the node's corrections mark as invalid now.
+    Corrected,
 }
 
 /// The argument of `pervade_getEvents`. An event must match one value from each list that applies to its kind and is not
@@ -49,6 +63,9 @@ pub struct EventFilter {
     pub subject: Vec<B256>,
     /// The properties of readings.
     pub property: Vec<B256>,
+    /// The readings to return. The default is [`ReadingView::Distinct`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub view: Option<ReadingView>,
     /// The first block, or `None` for the first one that the node retains.
     pub from_block: Option<U64>,
     /// The first event, instead of the first block. With it, a page can end within a block.
@@ -431,6 +448,8 @@ pub enum EventDetail {
     },
     /// A step of an agreement.
     Agreement(AgreementEvent),
+    /// A correction that has changed, with the status that it has when the page is read.
+    Correction(Correction),
     /// A log of a contract.
     Contract {
         /// The contract.

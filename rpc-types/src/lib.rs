@@ -28,6 +28,8 @@ mod bundle;
 #[cfg(feature = "serde")]
 mod capabilities;
 #[cfg(feature = "serde")]
+mod corrections;
+#[cfg(feature = "serde")]
 mod enums;
 #[cfg(feature = "serde")]
 mod event_id;
@@ -83,11 +85,12 @@ pub use {
         ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ThingName,
     },
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
+    corrections::{Correction, CorrectionFilter, CorrectionStatus},
     enums::{Aggregation, DeviceStatus, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
     event_id::{BatchPosition, EventId},
     events::{
         BatchReadings, BlockEvents, CompactReading, EventDetail, EventFilter, EventKind, EventPage, KnownBlock,
-        LoggedEvent, ReadingField, ReadingKind, SparedDays,
+        LoggedEvent, ReadingField, ReadingKind, ReadingView, SparedDays,
     },
     explanation::{
         ExplainTarget, ExplainedTrigger, IntakeStatus, PathExplanation, PathStage, REPLAY_DESCRIPTION, StageProblem,

@@ -25,6 +25,12 @@ pub struct HistoryFilter {
     pub from_time_ms: Option<U64>,
     /// The event time at which the range ends, in Unix milliseconds. It is not included.
     pub to_time_ms: Option<U64>,
+    /// Whether to include repeats, and the readings that corrections have marked as invalid.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub original: bool,
+    /// Whether an aggregate mixes all subjects. Other queries refuse it.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub merge_subjects: bool,
 }
 
 /// The first block of a history query.
@@ -196,6 +202,10 @@ pub struct ObservationEntry {
     /// Whether the owner has replayed the message from a gateway's dead letters.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub replayed: bool,
+    /// The correction that marks the observation as invalid. It is pending, unless the query asks for the `original`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub correction: Option<U64>,
     /// Whether the observation is from a private stream. Its block, transaction and log are then those of the
     /// commitment. If the node lacks that block, the hashes are zero and there is no log.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]

@@ -9,7 +9,10 @@ use crate::{
 };
 use alloy_primitives::B256;
 use jsonrpsee::server::RegisterMethodError;
-use pervade_history::observations::{self, BlockBound, HistoryQuery, Order, OrderBy};
+use pervade_history::{
+    corrections,
+    observations::{self, BlockBound, HistoryQuery, Order, OrderBy, Summation},
+};
 use pervade_storage::ObservationFilter;
 use serde::{
     Deserialize, Deserializer,
@@ -19,8 +22,8 @@ use std::{collections::BTreeMap, num::NonZeroU64};
 
 /// The fields that select observations by name.
 const NAMES: &[&str] = &["subject", "source", "fleet", "property"];
-/// The fields that limit the blocks and event times.
-const RANGE: &[&str] = &["fromBlock", "toBlock", "fromTimeMs", "toTimeMs"];
+/// The fields that limit the blocks and event times, and that choose what counts in them.
+const RANGE: &[&str] = &["fromBlock", "toBlock", "fromTimeMs", "toTimeMs", "original"];
 /// The fields that order and paginate observations.
 const PAGE: &[&str] = &["cursor", "limit", "order", "orderBy"];
 
@@ -38,18 +41,29 @@ pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let query = HistoryArguments::parse(arguments, 0, &[NAMES, RANGE, &["cursor", "limit"]])?.into_query();
         json(&observations::latest_values(&api.history, &query)?)
     })?;
+    heavy(module, "pervade_getCorrections", 1, |api, arguments| {
+        json(&corrections::list(
+            &api.history,
+            arguments.optional(0)?.unwrap_or_default(),
+            arguments.has_private_role(),
+        )?)
+    })?;
     heavy(module, "pervade_getAggregates", 1, aggregates)?;
     heavy(module, "pervade_getSeries", 1, series)
 }
 
 fn aggregates(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let parsed =
-        HistoryArguments::parse(arguments, 0, &[NAMES, RANGE, &["cursor", "intervalMs", "excludePossibleDuplicates"]])?;
+    let parsed = HistoryArguments::parse(
+        arguments,
+        0,
+        &[NAMES, RANGE, &["cursor", "intervalMs", "excludePossibleDuplicates", "mergeSubjects"]],
+    )?;
     let interval_ms = parsed.interval_ms.and_then(|Number64(interval_ms)| NonZeroU64::new(interval_ms));
     let interval_ms =
         interval_ms.ok_or_else(|| RpcError::argument(0, "intervalMs: a positive quantity is required"))?;
     let excludes_possible_duplicates = parsed.exclude_possible_duplicates;
-    json(&observations::aggregates(&api.history, &parsed.into_query(), interval_ms, excludes_possible_duplicates)?)
+    let summation = Summation { interval_ms, excludes_possible_duplicates, merges_subjects: parsed.merge_subjects };
+    json(&observations::aggregates(&api.history, &parsed.into_query(), summation)?)
 }
 
 fn series(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
@@ -80,6 +94,7 @@ struct HistoryArguments {
     has_private_role: bool,
     /// Whether the client expects private readings, and wants an error if the node does not know the device.
     private: bool,
+    original: bool,
     subject: Names,
     source: Names,
     fleet: Names,
@@ -94,6 +109,7 @@ struct HistoryArguments {
     order_by: OrderBy,
     interval_ms: Option<Number64>,
     exclude_possible_duplicates: bool,
+    merge_subjects: bool,
     points: Option<Number64>,
 }
 
@@ -124,6 +140,7 @@ impl HistoryArguments {
             index: self.index,
             has_private_role: self.has_private_role,
             private: self.private,
+            original: self.original,
             subject: self.subject.0,
             source: self.source.0,
             fleet: self.fleet.0,

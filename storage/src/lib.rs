@@ -101,10 +101,11 @@ pub use holds::{BlockHold, Holder};
 pub use maintenance::{CheckProgress, CheckReport, CheckStage, ColumnStats, ContentReport, DatabaseStats, PruneReport};
 pub use memory_disk::MemoryDisk;
 pub use observations::{
-    AGGREGATES_MAX, AggregatePage, AggregateQuery, Aggregator, BindingChange, BlockObservations, Enrollment,
-    IndexStatus, IndexedObservation, NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX, ObservationAggregate,
-    ObservationCursor, ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage, ObservationQuery,
-    ObservationRecord, ROLLUP_CELLS_MAX, RetainedHistory, SearchedBlocks,
+    AGGREGATES_MAX, AggregateKey, AggregatePage, AggregateQuery, Aggregator, BindingChange, BlockObservations,
+    Enrollment, IndexStatus, IndexedObservation, NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX,
+    ObservationAggregate, ObservationCursor, ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage,
+    ObservationQuery, ObservationRecord, Omissions, REPEAT_SEARCH_MAX, ROLLUP_CELLS_MAX, RetainedHistory,
+    SearchedBlocks, Summation,
 };
 pub use options::{
     BLOCK_CACHE_BYTES_DEFAULT, HISTORY_BLOCKS_DEFAULT, HistoryMode, NODE_CACHE_BYTES_DEFAULT, OPEN_FILES_MAX_DEFAULT,

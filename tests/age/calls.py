@@ -76,6 +76,7 @@ def by_method(chain):
         "pervade_getLatestValues": [source],
         "pervade_getAggregates": [source | {"intervalMs": hex(3_600_000)}],
         "pervade_getSeries": [source | {"subject": chain.meter, "property": chain.property}],
+        "pervade_getCorrections": [{"thing": chain.meter}],
         "pervade_getConsumption": [source | {"interval": "day", "fromDate": rfc3339(chain.start)[:10]}],
         "pervade_getProofBundle": [source],
         "pervade_getEvents": [{"source": [chain.meter], "fromBlock": block, "toBlock": block}],

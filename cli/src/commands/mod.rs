@@ -6,6 +6,7 @@ pub mod agreement;
 mod amount;
 pub mod backup;
 pub mod checkpoint;
+mod corrections;
 pub mod datadir;
 pub mod deploy;
 pub mod device;

@@ -1,5 +1,6 @@
-//! `pervade readings`: writes readings to files, as a table or with their proofs.
+//! `pervade readings`: writes readings to files, as a table or with their proofs, and corrects them.
 use super::{
+    corrections::{self, CorrectionArgs, InvalidateArgs, ListArgs},
     names, print_field,
     sink::{PAGE_TIMEOUT, sink_error},
     time::{check_range, parse_time},
@@ -19,7 +20,7 @@ use pervade_contracts::IThings::countReadingsCall;
 use pervade_node::checkpoint::Checkpoint;
 use pervade_rpc_types::{
     BundlePage, BundleRequest, COUNTED_BUNDLE_VERSION, CertifiedHeader, EventFilter, GapReason, HistoryGap,
-    ObservationPage, PrivateStatus, ProofBundle, SinkProblem, ThingName,
+    ObservationPage, PrivateStatus, ProofBundle, ReadingView, SinkProblem, ThingName,
 };
 use pervade_sinks::{
     Batch, Body, Event, EventId, ExportFormat, Feed, NodeClient, ReadingFilter, ReadingWriter, SinkError,
@@ -53,6 +54,15 @@ pub enum ReadingsCommand {
     /// Have the chain count the readings of a public thing or fleet from now on, so that its proof bundles show that
     /// none is missing. This adds gas to each message, and cannot be undone
     Count(CountArgs),
+    /// Mark a range of the readings of your thing or fleet as invalid, so that queries and exports leave them out. Bills
+    /// and contracts do not change
+    Invalidate(InvalidateArgs),
+    /// List the corrections of readings, and whether the node applies them
+    Corrections(ListArgs),
+    /// Have your member's nodes apply a correction that another member has made
+    Accept(CorrectionArgs),
+    /// End a correction, so that its readings count again
+    Withdraw(CorrectionArgs),
 }
 
 /// Arguments of `pervade readings count`.
@@ -96,6 +106,9 @@ pub struct ExportReadingsArgs {
     /// --thing is private]
     #[arg(long)]
     pub private: bool,
+    /// Include repeats, and the readings that corrections have marked as invalid
+    #[arg(long)]
+    pub original: bool,
     /// The things, assets and properties.
     #[command(flatten)]
     pub filter: ReadingFilter,
@@ -140,6 +153,10 @@ pub struct ProveArgs {
 pub fn run(command: &ReadingsCommand) -> Result<(), CliError> {
     match command {
         ReadingsCommand::Count(args) => super::block_on(start_counting(args))?,
+        ReadingsCommand::Invalidate(args) => super::block_on(corrections::invalidate(args))?,
+        ReadingsCommand::Corrections(args) => super::block_on(corrections::list(args))?,
+        ReadingsCommand::Accept(args) => super::block_on(corrections::accept(args))?,
+        ReadingsCommand::Withdraw(args) => super::block_on(corrections::withdraw(args))?,
         ReadingsCommand::Export(args) if args.file == Path::new("-") => {
             match super::block_on(export(args, io::stdout().lock()))? {
                 // A reader such as `head` closes the output early.
@@ -214,6 +231,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     let named = resolve(&*node, &args.filter).await?;
     let filter = EventFilter {
         private: args.private || named.private,
+        view: Some(if args.original { ReadingView::Original } else { ReadingView::Corrected }),
         to_block: Some(extent.head),
         from_time_ms: args.period.from.map(U64::from),
         to_time_ms: args.period.to.map(U64::from),
@@ -290,6 +308,7 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
         property: Vec::new(),
         from_time_ms: None,
         to_time_ms: None,
+        view: Some(ReadingView::Original),
         ..filter.clone()
     };
     let subjects = args.filter.subject.iter().zip(&filter.subject).filter(|(_, hash)| unseen.contains(*hash));

@@ -8,6 +8,7 @@ use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
 use pervade_contracts::{
     ISemantics::Observed,
     IThings::Firing,
+    corrections::CorrectionRecord,
     private::{BatchHeader, HoldHistory, PrivateStream, Tombstone},
 };
 use pervade_precompiles::{
@@ -105,6 +106,21 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
     /// Returns the member that an account acts for when it reports or challenges.
     pub fn acting_member(&mut self, account: Address) -> Result<Option<u32>, StorageError> {
         self.read(|frame| pervade_precompiles::governance::acting_member(frame, account))
+    }
+
+    /// Returns the ID of the correction in each of up to `limit` changes, without the first `skip`.
+    pub fn changed_corrections(&mut self, skip: u64, limit: usize) -> Result<Vec<u64>, StorageError> {
+        self.read(|frame| things::changed_corrections(frame, skip, limit))
+    }
+
+    /// Returns a correction of public or private readings.
+    pub fn correction(&mut self, id: u64) -> Result<Option<CorrectionRecord>, StorageError> {
+        self.find(|frame| things::correction(frame, id))
+    }
+
+    /// Returns whether a member has accepted a correction.
+    pub fn has_accepted_correction(&mut self, id: u64, member: u32) -> Result<bool, StorageError> {
+        self.read(|frame| things::has_accepted_correction(frame, id, member))
     }
 
     /// Returns a private trigger, whether or not it is open.

@@ -1,6 +1,6 @@
 //! The loop that cuts a node's history into segments. All of its state is in the archive.
 use crate::{
-    Archive, Manifest, bills, blocks, erasure,
+    Archive, Manifest, bills, blocks, corrections, erasure,
     error::{Result, invalid, malformed},
     fleets,
     manifest::Contents,
@@ -107,7 +107,7 @@ impl Archiver {
         let mut is_due = last_time.is_none_or(|time| started.abs_diff(time) >= interval.as_secs());
 
         // The segments share a feed, which knows that a grant causes no gap in the readings that it has read itself.
-        let kinds = vec![EventKind::Reading, EventKind::Agreement, EventKind::Erasure];
+        let kinds = vec![EventKind::Reading, EventKind::Agreement, EventKind::Erasure, EventKind::Correction];
         let filter =
             EventFilter { kinds, private: self.is_private, to_block: Some(U64::from(head)), ..Default::default() };
         let mut feed = Feed::new(self.node.clone(), filter);
@@ -208,6 +208,7 @@ impl Archiver {
             let contents = Contents::Readings { day, streams: rows.iter().filter_map(Row::stream).collect() };
             next.files.push(archive.stage(next.segment, contents, table::encode(rows).map_err(malformed)?).await?);
         }
+        next.corrections = corrections::among(&events)?;
         fleets::record(node, archive, &mut next, &events).await?;
         bills::copy(node, archive, &mut next, &events).await?;
         erasure::apply(archive, &mut next, &events).await?;

@@ -21,6 +21,7 @@ mod archive;
 mod archiver;
 mod bills;
 mod blocks;
+mod corrections;
 mod erasure;
 mod error;
 mod fleets;

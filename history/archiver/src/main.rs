@@ -58,6 +58,9 @@ enum Command {
         /// Include private readings
         #[arg(long)]
         private: bool,
+        /// Include the readings that corrections have marked as invalid
+        #[arg(long)]
+        original: bool,
     },
     /// Write a proof bundle for a public thing or asset, which `pervade verify` checks
     Prove {
@@ -148,8 +151,8 @@ async fn execute(cli: Cli) -> Result<()> {
             }
             println!("verified   every file\ndigest     {digest}");
         }
-        Command::Export { file, query, private } => {
-            let query = ReadingQuery { private, ..query };
+        Command::Export { file, query, private, original } => {
+            let query = ReadingQuery { private, original, ..query };
             let format = ExportFormat::of_file(&file);
             let count = write_new(&file, async |output| export(&archive, &query, format, output).await).await?;
             println!("exported   {count} readings to {}", file.display());

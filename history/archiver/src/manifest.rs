@@ -1,5 +1,6 @@
 //! The record of one segment, and the names of its files.
 use crate::{
+    corrections::ArchivedCorrection,
     error::{Result, malformed},
     store::{PRIVATE, STAGING},
 };
@@ -52,6 +53,9 @@ pub struct Manifest {
     /// The changes by block. The first segment has all since genesis.
     pub(crate) validator_changes: BTreeMap<u64, ValidatorChange>,
     pub(crate) unproved: Vec<UnprovedBills>,
+    /// The changes of corrections, in chain order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) corrections: Vec<ArchivedCorrection>,
     pub(crate) files: Vec<ArchivedFile>,
     /// The earlier files that an erasure has deleted or replaced.
     pub(crate) removed: Vec<ArchivedFile>,

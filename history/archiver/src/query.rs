@@ -1,13 +1,13 @@
 //! Selects readings from an archive, and exports them.
 use crate::{
-    Archive,
+    Archive, corrections,
     error::{Result, invalid, malformed},
     fleets,
     manifest::Contents,
     table::{self, Row},
 };
 use alloy_primitives::B256;
-use pervade_contracts::{Rules, private::DAY_SECONDS, thing_name};
+use pervade_contracts::{Rules, corrections::InvalidRanges, private::DAY_SECONDS, thing_name};
 use pervade_semantics::parse_rfc3339;
 use pervade_sinks::{Event, ExportFormat, ReadingFilter, ReadingWriter, clamped_rfc3339};
 use std::{
@@ -37,6 +37,9 @@ pub struct ReadingQuery {
     /// Whether to include private readings.
     #[arg(skip)]
     pub private: bool,
+    /// Whether an export includes the readings that corrections have marked as invalid. A proof always does.
+    #[arg(skip)]
+    pub original: bool,
 }
 
 fn parse_time(text: &str) -> Result<u64, &'static str> {
@@ -173,7 +176,7 @@ impl ReadingQuery {
             return Ok(());
         }
         let filter = ReadingFilter { subject: Vec::new(), property: Vec::new(), ..self.filter.clone() };
-        let all = Self { filter, from: None, to: None, retained: true, private: self.private };
+        let all = Self { filter, from: None, to: None, retained: true, ..*self };
         let visit = |events: &[Event]| {
             remove_names(&mut unseen, events);
             Ok(if unseen.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
@@ -236,10 +239,18 @@ pub async fn export(
     writer.write(&[])?;
     let names = query.filter.without_things();
     let mut unseen = BTreeSet::from_iter(names.subject.into_iter().chain(names.property));
+    let invalid = if query.original { InvalidRanges::default() } else { corrections::applied(archive)? };
     let write = |events: &[Event]| {
-        count += events.len();
         remove_names(&mut unseen, events);
-        writer.write(events)?;
+        let is_invalid = |event: &Event| {
+            Row::of(event).is_some_and(|Row { source, reading, .. }| {
+                invalid.covering(source.thing, reading.field.fleet, reading.field.property, event.time_ms).is_some()
+            })
+        };
+        for valid in events.split(is_invalid).filter(|run| !run.is_empty()) {
+            count += valid.len();
+            writer.write(valid)?;
+        }
         Ok(ControlFlow::Continue(()))
     };
     query.scan(archive, write).await?;

@@ -9,6 +9,7 @@
 //! # Invariants
 //!
 //! - Missing history never looks like an absence of observations. A query fails or reports a gap instead.
+//! - Readers of both stores get what they leave out from [`corrections`]. Proofs and bills never ask.
 //! - A query reads the private store only if its caller has passed `has_private_role`.
 //! - The size of every page, and the work to find it, have a limit.
 //! - Every function can block, and some need a Tokio runtime to wait for the private store. Call them on its blocking
@@ -22,6 +23,7 @@
 
 pub mod browse;
 pub mod catalog;
+pub mod corrections;
 mod error;
 pub mod events;
 pub mod explain;

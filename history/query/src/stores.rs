@@ -2,6 +2,7 @@
 use crate::{
     HistoryError,
     browse::AccountFilters,
+    corrections::CorrectionCache,
     lookup::{Followed, IdIndex, TriggerIndex},
 };
 use pervade_chainspec::ChainSpec;
@@ -21,6 +22,7 @@ pub struct HistoryStores {
     /// The tombstones of private streams.
     pub tombstones: TombstoneCache,
     pub(crate) readers: ReaderCache,
+    pub(crate) corrections: CorrectionCache,
     pub(crate) ids: Followed<IdIndex>,
     pub(crate) triggers: Followed<TriggerIndex>,
 }
@@ -41,6 +43,7 @@ impl HistoryStores {
             account_filters: AccountFilters::default(),
             tombstones: TombstoneCache::default(),
             readers: ReaderCache::default(),
+            corrections: CorrectionCache::default(),
             ids: Followed::default(),
             triggers: Followed::default(),
         }

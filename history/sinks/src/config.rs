@@ -79,7 +79,9 @@ impl SinkConfig {
     /// Returns the kinds of events to deliver.
     pub(crate) fn kinds(&self) -> Result<Vec<EventKind>, SinkError> {
         let invalid = |name| {
-            SinkError::config(format!("--events: {name} is not reading, firing, request, agreement, erasure or none"))
+            SinkError::config(format!(
+                "--events: {name} is not reading, firing, request, agreement, erasure, correction or none"
+            ))
         };
         let mut kinds = match &self.events {
             None => vec![EventKind::Reading, EventKind::Firing, EventKind::Request, EventKind::Agreement],

@@ -85,6 +85,8 @@ pub enum RecordKind {
     Contract,
     /// A tombstone of a private stream.
     Erasure,
+    /// A correction of readings that is made, accepted or withdrawn.
+    Correction,
     /// Private batches that the node lacks, or contract events that it has skipped.
     Gap,
 }
@@ -192,6 +194,7 @@ impl Event {
             Body::Record(RecordKind::Agreement, _) => "pervade.agreement.v1",
             Body::Record(RecordKind::Contract, _) => "pervade.contract-event.v1",
             Body::Record(RecordKind::Erasure, _) => "pervade.erasure.v1",
+            Body::Record(RecordKind::Correction, _) => "pervade.correction.v1",
             Body::Record(RecordKind::Gap, _) => "pervade.gap.v1",
         };
         let event = json!({

@@ -403,6 +403,14 @@ impl Feed {
                 });
                 (RecordKind::Gap, members)
             }
+            EventDetail::Correction(it) => {
+                let members = json!({
+                    "correctionId": it.id.to::<u64>(), "thing": it.thing, "device": it.device, "propertyId": it.property,
+                    "fromTime": clamped_rfc3339(it.from_time_ms.to()), "toTime": clamped_rfc3339(it.to_time_ms.to()),
+                    "author": it.author, "reason": it.reason, "status": it.status,
+                });
+                (RecordKind::Correction, members)
+            }
             EventDetail::Agreement(it) => {
                 let members = json!({
                     "agreementId": it.agreement.to_string(), "kind": it.kind, "period": it.period,

@@ -12,6 +12,7 @@
 //! - A target moves its cursor only after the events before it are stored, so a failure can repeat events but cannot lose
 //!   any. PostgreSQL stores both in one transaction, and so repeats none.
 //! - A sink that stores private readings or device IDs also receives the erasures that cover them.
+//! - A sink that stores readings also receives their corrections. It keeps invalid readings, because a correction can end.
 //! - No data on the chain can block a sink. Values that a target cannot store are made to fit.
 //!
 //! # Non-goals

@@ -180,8 +180,9 @@ impl Sink {
         if let Some(cursor) = stored {
             self.check_cursor(&**node, &cursor).await?;
         }
-        let kinds =
-            self.kinds.iter().copied().chain(target.has_private_readings().then_some(EventKind::Erasure)).collect();
+        let mut kinds = self.kinds.clone();
+        kinds.extend(target.has_private_readings().then_some(EventKind::Erasure));
+        kinds.extend(self.kinds.contains(&EventKind::Reading).then_some(EventKind::Correction));
         let limit = target.batch_events_max().map(U64::from);
         let filter = EventFilter { kinds, to_block: last.map(U64::from), limit, private, ..filter };
 

@@ -23,7 +23,7 @@ mod tombstones;
 
 pub use mappings::{Mappings, MessageDates};
 pub use readers::ReaderCache;
-pub use replays::Replay;
+pub use replays::{Predecessors, Replay};
 pub use service::{PrivateProgress, PrivateStreams};
 pub use tombstones::TombstoneCache;
 

@@ -1,12 +1,12 @@
 //! Applies the chain's mappings to private messages: to date them for a batch, and to read them for a query.
-use crate::replays::{Backlogs, Replay, SEARCHED_MAX};
+use crate::replays::{Backlogs, Predecessors, Replay, look_up};
 use alloy_primitives::{B256, Bytes};
 use pervade_contracts::SigningDomain;
 use pervade_evm_ext::private::{Decoder, PrivateState};
-use pervade_private_store::{DeviceMessage, DeviceQuery, Message, MessageFault, Readings, Span, Store, StoredMessage};
+use pervade_private_store::{DeviceMessage, Message, MessageFault, Page, Readings, Span, Store, StoredMessage};
 use pervade_semantics::MappingCache;
 use pervade_storage::{StateView, StorageError};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 /// The size of the cache of one call.
 const MAPPINGS_BYTES_MAX: usize = 16 << 20;
@@ -95,6 +95,38 @@ impl Mappings {
         self.decoders.get(&message.mapping)?.as_ref()
     }
 
+    /// Returns the unsigned messages of the same device that precede `stored` and overlap its times, newest first.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn predecessors(
+        &mut self,
+        store: &Store,
+        stream: B256,
+        stored: &StoredMessage,
+    ) -> Result<Predecessors, pervade_private_store::Error> {
+        let page = self.around(store, stream, stored)?;
+        let times_ms = stored.span.times_ms();
+        let precedes = |it: &StoredMessage| {
+            it.position < stored.position && it.span.overlaps(&times_ms) && it.message.signature.is_empty()
+        };
+        let mut places = Vec::from_iter((0..page.messages.len()).filter(|place| precedes(&page.messages[*place])));
+        places.sort_by_key(|place| Reverse(page.messages[*place].position));
+        Ok(Predecessors { page, places })
+    }
+
+    /// Returns a page with the messages that can be the original of `stored`, among others.
+    fn around(
+        &mut self,
+        store: &Store,
+        stream: B256,
+        stored: &StoredMessage,
+    ) -> Result<Arc<Page>, pervade_private_store::Error> {
+        let at = stored.position;
+        let backlog = if at.index > 0 { self.backlogs.around(store, stream, at)? } else { None };
+        backlog.map_or_else(|| look_up(store, stream, at, stored.span), Ok)
+    }
+
     /// Searches for an earlier valid message with the same identity as `stored`, which has these readings. A copy has the
     /// same event times.
     ///
@@ -117,18 +149,10 @@ impl Mappings {
         let claim = stored.message.claimed_id();
         let times_ms = stored.span.times_ms();
         let last = readings.observations.iter().map(|it| it.time_ms).max().map(Span::at);
-        let look_up = |span: Span| {
-            // Nothing in its own batch precedes a device's first message, so that batch need not be read again.
-            let times_ms = span.times_ms();
-            let batches = 0..=at.batch.saturating_sub(u64::from(at.index == 0));
-            let query = DeviceQuery { times_ms, batches, limit: SEARCHED_MAX, ..DeviceQuery::new(at.device) };
-            store.some_device_messages(stream, &query, SEARCHED_MAX).map(Arc::new)
-        };
-        let backlog = if at.index > 0 { self.backlogs.around(store, stream, at)? } else { None };
-        let mut page = backlog.map_or_else(|| look_up(stored.span), Ok)?;
+        let mut page = self.around(store, stream, stored)?;
         // A device that repeats old values has long spans, but only an original reaches the latest reading.
         if let Some(last) = last.filter(|last| page.has_more && *last != stored.span) {
-            page = look_up(last)?;
+            page = look_up(store, stream, at, last)?;
         }
 
         // A meter's own record claims nothing, but its latest time is part of its identity.

@@ -25,6 +25,7 @@ pub(super) fn schemas() -> Map<String, Value> {
     generator.subschema_for::<pervade_rpc_types::Mandates>();
     generator.subschema_for::<pervade_rpc_types::MandatesQuery>();
     generator.subschema_for::<ConsumptionPage>();
+    generator.subschema_for::<pervade_rpc_types::Correction>();
     generator.subschema_for::<CustomerDevice>();
     generator.subschema_for::<EventPage>();
     generator.subschema_for::<GatewayStreams>();

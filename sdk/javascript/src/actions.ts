@@ -50,6 +50,8 @@ export type HistoryRange = {
   from?: Date;
   /** The event time at which the range ends. It is not included. */
   to?: Date;
+  /** Whether to include repeats, and the readings that corrections have marked as invalid. */
+  original?: boolean;
 };
 
 /** A Contract Database row. `fields` holds its columns by name, if the table has columns. Integers are bigints. */
@@ -91,7 +93,7 @@ export function pervadeActions(client: AnyClient) {
 
   /** Yields the pages of a history method. All of them end at the same block. */
   async function* pages<Page>(method: string, query: ObservationFilter & HistoryRange, options = {}): AsyncGenerator<Page & { toBlock: Hex }, void> {
-    const { thing, fleet, subject, property, fromBlock, toBlock, from, to } = query;
+    const { thing, fleet, subject, property, fromBlock, toBlock, from, to, original } = query;
     const quantity = (value?: bigint | number) => (value === undefined ? undefined : numberToHex(value));
     const criteria: Record<string, unknown> = {
       source: thing && (await resolveThing(client, thing)),
@@ -102,6 +104,7 @@ export function pervadeActions(client: AnyClient) {
       toBlock: quantity(toBlock),
       fromTimeMs: quantity(from?.getTime()),
       toTimeMs: quantity(to?.getTime()),
+      original,
       ...options,
     };
     for (;;) {
@@ -230,13 +233,13 @@ export function pervadeActions(client: AnyClient) {
 
     /**
      * Returns the count, minimum, maximum and mean of numbers and booleans for each property and each interval that has
-     * any. Intervals start at multiples of `intervalMs` in Unix time.
+     * any. Intervals start at multiples of `intervalMs` in Unix time. Each subject has its own, unless `mergeSubjects` is set.
      */
-    async getAggregates({ intervalMs, excludePossibleDuplicates = false, ...query }: ObservationFilter & HistoryRange & {
-      intervalMs: number; excludePossibleDuplicates?: boolean;
+    async getAggregates({ intervalMs, excludePossibleDuplicates = false, mergeSubjects, ...query }: ObservationFilter & HistoryRange & {
+      intervalMs: number; excludePossibleDuplicates?: boolean; mergeSubjects?: boolean;
     }): Promise<Aggregate[]> {
       const entries: AggregateEntry[] = [];
-      const options = { intervalMs: numberToHex(intervalMs), excludePossibleDuplicates };
+      const options = { intervalMs: numberToHex(intervalMs), excludePossibleDuplicates, mergeSubjects };
       for await (const page of pages<{ aggregates: AggregateEntry[] }>('pervade_getAggregates', query, options)) entries.push(...page.aggregates);
       return mergeAggregates(entries);
     },

@@ -3,10 +3,12 @@ import type { Hex } from 'viem';
 /** The number of digits that a mean has in addition to those of the values. */
 const MEAN_EXTRA_DIGITS = 6;
 
-/** The summary of the observations in one interval that have the same property, unit and scale. */
+/** The summary of the observations in one interval that have the same subject, property, unit and scale. */
 export type Aggregate = {
   /** The start of the interval. */
   start: Date;
+  /** The subject. It is absent if the things report about themselves, or with `mergeSubjects`. */
+  subject?: Hex;
   /** The property's IRI, or its hash if no model defines it. */
   property: string;
   unit: string;
@@ -22,7 +24,7 @@ export type Aggregate = {
 
 /** An entry of `pervade_getAggregates`. */
 export type AggregateEntry = {
-  startTimeMs: Hex; property: Hex; iri: string | null; unit: string; exponent: number; count: number; possibleDuplicates: number;
+  startTimeMs: Hex; subject?: Hex; property: Hex; iri: string | null; unit: string; exponent: number; count: number; possibleDuplicates: number;
   min: string; max: string; sum: string;
 };
 
@@ -30,8 +32,8 @@ export type AggregateEntry = {
 export function mergeAggregates(entries: AggregateEntry[]): Aggregate[] {
   const merged = new Map<string, Aggregate>();
   for (const entry of entries) {
-    const { startTimeMs, property, unit, exponent } = entry;
-    const key = `${startTimeMs} ${property} ${exponent} ${unit}`;
+    const { startTimeMs, subject, property, unit, exponent } = entry;
+    const key = `${startTimeMs} ${subject} ${property} ${exponent} ${unit}`;
     const known = merged.get(key);
     const integer = (decimal: string) => BigInt(decimal.replace('.', '')) / 10n ** BigInt(Math.max(exponent, 0));
     let [min, max, sum] = [integer(entry.min), integer(entry.max), integer(entry.sum)];
@@ -43,6 +45,7 @@ export function mergeAggregates(entries: AggregateEntry[]): Aggregate[] {
     const count = entry.count + (known?.count ?? 0);
     merged.set(key, {
       start: new Date(Number(startTimeMs)),
+      ...(subject && { subject }),
       property: entry.iri ?? property,
       unit,
       count,

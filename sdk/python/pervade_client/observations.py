@@ -51,10 +51,11 @@ class Observation:
 
 @dataclass(frozen=True)
 class Aggregate:
-    """The summary of the observations in one interval that have the same property, unit and scale.
+    """The summary of the observations in one interval that have the same subject, property, unit and scale.
 
     `min`, `max` and `sum` are exact. `mean` has six more digits than the values and is rounded half to even.
     `possible_duplicates` is the number of counted observations that are marked as such.
+    `subject` is `None` if the things report about themselves, or with `merge_subjects`.
     """
 
     start: datetime
@@ -66,6 +67,7 @@ class Aggregate:
     max: Decimal
     sum: Decimal
     mean: Decimal
+    subject: str | None = None
 
 
 def value_of(kind: str, number: int, exponent: int, data: bytes) -> Decimal | str | bool | bytes | Position:
@@ -104,17 +106,18 @@ def from_history(entry: Any) -> Observation:
 
 def merge_aggregates(entries: Iterable[Any]) -> list[Aggregate]:
     """Combines the entries of all pages of `pervade_getAggregates`, several of which can contribute to one interval."""
-    groups: dict[tuple[int, str, str, int], list[Any]] = {}
+    groups: dict[tuple[int, str, str, int, str], list[Any]] = {}
     for entry in entries:
-        groups.setdefault((int(entry["startTimeMs"], 16), entry["property"], entry["unit"], entry["exponent"]), []).append(entry)
+        key = (int(entry["startTimeMs"], 16), entry["property"], entry["unit"], entry["exponent"], entry.get("subject", ""))
+        groups.setdefault(key, []).append(entry)
     merged = []
-    for (start_ms, name, unit, exponent), parts in sorted(groups.items()):
+    for (start_ms, name, unit, exponent, subject), parts in sorted(groups.items()):
         # Decimal arithmetic would round to the precision of the context.
         total = int(sum(Fraction(part["sum"]) for part in parts) / Fraction(10) ** exponent)
         count = sum(part["count"] for part in parts)
         mean = round(Fraction(total * 10**MEAN_EXTRA_DIGITS, count))
         merged.append(Aggregate(
-            start=time_of(start_ms), property=parts[0]["iri"] or name, unit=unit, count=count,
+            start=time_of(start_ms), property=parts[0]["iri"] or name, unit=unit, count=count, subject=subject or None,
             possible_duplicates=sum(part["possibleDuplicates"] for part in parts),
             min=min(Decimal(part["min"]) for part in parts), max=max(Decimal(part["max"]) for part in parts),
             sum=Decimal(f"{total}e{exponent}"), mean=Decimal(f"{mean}e{exponent - MEAN_EXTRA_DIGITS}"),

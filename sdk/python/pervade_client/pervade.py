@@ -220,15 +220,17 @@ class Pervade(Module):
     def observations(
         self, thing: Thing | None = None, *, fleet: Thing | None = None, subject: Thing | None = None, property: str | None = None,
         start: datetime | None = None, end: datetime | None = None, from_block: FirstBlock = 0, to_block: int | None = None,
-        order_by: Literal["block", "time"] = "block", newest_first: bool = False,
+        order_by: Literal["block", "time"] = "block", newest_first: bool = False, original: bool = False,
     ) -> Iterator[Observation]:
         """Yields past observations in chain order, or by event time, which requires a `thing` or `subject`.
 
         All given filters must match. `property` is an IRI, and `start` and `end` limit the event time, excluding `end`.
         If the node has pruned some of the range, `Web3RPCError` is raised with code 4444. `from_block="earliest"`
-        searches whatever the node retains.
+        searches whatever the node retains. `original` includes repeats, and the readings that corrections have marked as invalid.
         """
         criteria = self._criteria(thing, fleet, subject, property) | _range(from_block, to_block, start, end)
+        if original:
+            criteria["original"] = True
         order = {"orderBy": order_by, "order": "newestFirst" if newest_first else "oldestFirst"}
         for page in self._pages("pervade_getObservations", criteria | order):
             yield from map(from_history, page["observations"])
@@ -236,14 +238,17 @@ class Pervade(Module):
     def aggregates(
         self, thing: Thing | None = None, *, interval: timedelta, fleet: Thing | None = None, subject: Thing | None = None,
         property: str | None = None, start: datetime | None = None, end: datetime | None = None, from_block: FirstBlock = 0,
-        to_block: int | None = None, exclude_possible_duplicates: bool = False,
+        to_block: int | None = None, exclude_possible_duplicates: bool = False, merge_subjects: bool = False,
     ) -> list[Aggregate]:
         """Summarizes numbers and booleans for each property and each interval that has any, in time order.
 
         Intervals start at multiples of `interval` in Unix time. The filters are those of `observations`.
+        Each subject has its own summaries, unless `merge_subjects` is set.
         """
         criteria = self._criteria(thing, fleet, subject, property) | _range(from_block, to_block, start, end)
         criteria |= {"intervalMs": hex(interval // timedelta(milliseconds=1)), "excludePossibleDuplicates": exclude_possible_duplicates}
+        if merge_subjects:
+            criteria["mergeSubjects"] = True
         return merge_aggregates(entry for page in self._pages("pervade_getAggregates", criteria) for entry in page["aggregates"])
 
     def watch(

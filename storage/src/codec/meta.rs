@@ -37,6 +37,7 @@ pub(crate) const FIRST_OBSERVED: &[u8] = b"first_observed";
 pub(crate) const OBSERVED_BACKFILL_START: &[u8] = b"observed_backfill_start";
 pub(crate) const OBSERVED_BACKFILL_END: &[u8] = b"observed_backfill_end";
 pub(crate) const ROLLED_UP: &[u8] = b"rolled_up";
+pub(crate) const MARKED: &[u8] = b"marked";
 pub(crate) const POSTDATED: &[u8] = b"postdated";
 pub(crate) const SOUGHT_CONTENT: &[u8] = b"sought_content";
 pub(crate) const CONTENT_MARK: &[u8] = b"content_mark";

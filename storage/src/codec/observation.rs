@@ -25,7 +25,7 @@
 //!                  source, and 2 * source + 1 if it is the subject
 //! value            2 * field + has_data, zigzag(number), and with data: length, data
 //! field            origin, mapping, fleet (or 0), property, kind, exponent as a byte, time source, trust level,
-//!                  possible duplicate, then the unit
+//!                  possible duplicate + 2 * is repeat, then the unit
 //! ```
 use super::RecordCursor;
 use crate::{StorageError, columns::Column, observations::ObservationOrigin};
@@ -101,6 +101,8 @@ pub(crate) struct Field {
     pub(crate) time_source: u8,
     pub(crate) trust_level: u8,
     pub(crate) possible_duplicate: bool,
+    /// Whether the index had the same measurement already. Release 0.4.0 reads this as a possible duplicate.
+    pub(crate) is_repeat: bool,
     pub(crate) unit: String,
 }
 
@@ -238,7 +240,7 @@ impl Field {
             self.exponent.cast_unsigned().into(),
             self.time_source.into(),
             self.trust_level.into(),
-            self.possible_duplicate.into(),
+            u64::from(self.possible_duplicate) | u64::from(self.is_repeat) << 1,
         ]);
         bytes.extend_from_slice(self.unit.as_bytes());
         bytes
@@ -248,18 +250,27 @@ impl Field {
         let column = Column::ObservationNames.name();
         let mut cursor = RecordCursor::new(column, bytes);
         let origin: usize = cursor.integer()?;
+        let origin =
+            *ObservationOrigin::ALL.get(origin).ok_or_else(|| cursor.corrupt(format!("unknown origin {origin}")))?;
+        let mapping = cursor.integer()?;
+        let fleet = cursor.integer()?;
+        let property = cursor.integer()?;
+        let kind = cursor.integer()?;
+        let exponent = cursor.integer::<u8>()?.cast_signed();
+        let time_source = cursor.integer()?;
+        let trust_level = cursor.integer()?;
+        let marks: u8 = cursor.integer()?;
         Ok(Self {
-            origin: *ObservationOrigin::ALL
-                .get(origin)
-                .ok_or_else(|| cursor.corrupt(format!("unknown origin {origin}")))?,
-            mapping: cursor.integer()?,
-            fleet: cursor.integer()?,
-            property: cursor.integer()?,
-            kind: cursor.integer()?,
-            exponent: cursor.integer::<u8>()?.cast_signed(),
-            time_source: cursor.integer()?,
-            trust_level: cursor.integer()?,
-            possible_duplicate: cursor.integer::<u8>()? != 0,
+            origin,
+            mapping,
+            fleet,
+            property,
+            kind,
+            exponent,
+            time_source,
+            trust_level,
+            possible_duplicate: marks & 1 != 0,
+            is_repeat: marks & 2 != 0,
             unit: String::from_utf8(cursor.rest().to_vec())
                 .map_err(|_| StorageError::Corrupt { column, reason: "a unit is not valid UTF-8".into() })?,
         })
@@ -312,6 +323,7 @@ mod tests {
             time_source: 2,
             trust_level: 1,
             possible_duplicate: true,
+            is_repeat: false,
             unit: "Cel".into(),
         }
     }
@@ -337,6 +349,9 @@ mod tests {
         assert_eq!(rows.map(|row| row.subject().unwrap()), [5, 7]);
         assert_eq!(hex::encode(field().encode()), "0102030400e0fe02010143656c");
         assert_eq!(Field::decode(&field().encode()).unwrap(), field());
+        let repeat = Field { possible_duplicate: false, is_repeat: true, ..field() };
+        assert_eq!(hex::encode(repeat.encode()), "0102030400e0fe02010243656c");
+        assert_eq!(Field::decode(&repeat.encode()).unwrap(), repeat);
     }
 
     #[test]

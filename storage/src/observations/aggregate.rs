@@ -26,28 +26,49 @@ pub const AGGREGATES_MAX: usize = 4_096;
 /// The values of `ISemantics.ValueKind` that are aggregated: Number, and Bool as 0 or 1.
 pub(super) const AGGREGATED_KINDS: [u8; 2] = [0, 2];
 
+/// The choices that decide which observations are summed up together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Summation {
+    /// The length of an interval in milliseconds. Intervals start at multiples of it in Unix time.
+    pub interval_ms: NonZeroU64,
+    /// Whether observations that are marked as possible duplicates are left out.
+    pub excludes_possible_duplicates: bool,
+    /// Whether all subjects share an aggregate. Otherwise, only what sources report about themselves does.
+    pub merges_subjects: bool,
+}
+
+impl Summation {
+    /// Keeps subjects apart, and counts possible duplicates.
+    pub const fn every(interval_ms: NonZeroU64) -> Self {
+        Self { interval_ms, excludes_possible_duplicates: false, merges_subjects: false }
+    }
+}
+
+/// The property, unit, scale and subject of an aggregate.
+pub type AggregateKey = (B256, String, i8, Option<B256>);
+
 /// A query for one page of aggregates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AggregateQuery {
     /// The observations to aggregate.
     pub filter: ObservationFilter,
-    /// The length of an interval in milliseconds. Intervals start at multiples of it in Unix time.
-    pub interval_ms: NonZeroU64,
-    /// Whether observations that are marked as possible duplicates are left out.
-    pub excludes_possible_duplicates: bool,
+    /// The way in which they are summed up.
+    pub summation: Summation,
     /// The cursor from the previous page of the same query.
     pub cursor: Option<ObservationCursor>,
     /// The limit on the work. See [`crate::OBSERVATION_STEPS_MAX`].
     pub steps_max: usize,
 }
 
-/// The summary of the observations in one interval that have the same property, unit and scale.
+/// The summary of the observations in one interval that have the same subject, property, unit and scale.
 ///
 /// The numbers are in units of `10^exponent`. A sum of 2^64 values of 256 bits cannot overflow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservationAggregate {
     /// The start of the interval, in Unix milliseconds.
     pub start_time_ms: u64,
+    /// The subject, or `None` if it is each observation's source or the subjects are merged.
+    pub subject: Option<B256>,
     /// The keccak-256 hash of the property's IRI.
     pub property: B256,
     /// One of the mappings that decoded the property, whose model has the IRI.
@@ -71,7 +92,7 @@ pub struct ObservationAggregate {
 /// A page of aggregates. Each observation counts on exactly one page, so several pages can contribute to one interval.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AggregatePage {
-    /// The aggregates, ordered by interval, property, unit and exponent. Empty intervals are omitted.
+    /// The aggregates, ordered by interval, property, unit, exponent and subject. Empty intervals are omitted.
     pub found: Vec<ObservationAggregate>,
     /// The cursor of the next page, or `None` if this is the last page.
     pub next: Option<ObservationCursor>,
@@ -89,28 +110,28 @@ struct Sample<'a> {
 
 /// The attributes that an aggregate takes from its first sample.
 struct Quantity {
+    subject: Option<B256>,
     property: B256,
     mapping_id: B256,
     unit: String,
     exponent: i8,
 }
 
-/// The aggregates of one page. Observations with the same `K` have the same property, unit and scale.
+/// The aggregates of one page. Observations with the same `K` have the same subject, property, unit and scale.
 #[derive(Debug)]
 pub struct Aggregator<K> {
-    interval_ms: NonZeroU64,
-    excludes_possible_duplicates: bool,
+    summation: Summation,
     groups: BTreeMap<(u64, K), ObservationAggregate>,
 }
 
 impl<K: Ord> Aggregator<K> {
-    /// Creates an empty page. The arguments are those of an [`AggregateQuery`].
-    pub const fn new(interval_ms: NonZeroU64, excludes_possible_duplicates: bool) -> Self {
-        Self { interval_ms, excludes_possible_duplicates, groups: BTreeMap::new() }
+    /// Creates an empty page.
+    pub const fn new(summation: Summation) -> Self {
+        Self { summation, groups: BTreeMap::new() }
     }
 
     fn interval_start(&self, time_ms: u64) -> u64 {
-        time_ms.saturating_sub(time_ms % self.interval_ms)
+        time_ms.saturating_sub(time_ms % self.summation.interval_ms)
     }
 
     /// Adds a sample, or returns `false` if the page is full. `quantity` is only called for a new aggregate.
@@ -120,7 +141,8 @@ impl<K: Ord> Aggregator<K> {
         sample: Sample<'_>,
         quantity: impl FnOnce() -> Result<Quantity, E>,
     ) -> Result<bool, E> {
-        if (sample.possible_duplicate && self.excludes_possible_duplicates) || !AGGREGATED_KINDS.contains(&sample.kind)
+        if (sample.possible_duplicate && self.summation.excludes_possible_duplicates)
+            || !AGGREGATED_KINDS.contains(&sample.kind)
         {
             return Ok(true);
         }
@@ -133,9 +155,10 @@ impl<K: Ord> Aggregator<K> {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(_) if is_full => return Ok(false),
             Entry::Vacant(entry) => {
-                let Quantity { property, mapping_id, unit, exponent } = quantity()?;
+                let Quantity { subject, property, mapping_id, unit, exponent } = quantity()?;
                 entry.insert(ObservationAggregate {
                     start_time_ms,
+                    subject,
                     property,
                     mapping_id,
                     unit,
@@ -158,21 +181,22 @@ impl<K: Ord> Aggregator<K> {
         Ok(true)
     }
 
-    /// Returns the aggregates, ordered by interval, property, unit and exponent.
+    /// Returns the aggregates, ordered by interval, property, unit, exponent and subject.
     pub fn finish(self) -> Vec<ObservationAggregate> {
         let mut found: Vec<_> = self.groups.into_values().collect();
-        found.sort_by_cached_key(|at| (at.start_time_ms, at.property, at.unit.clone(), at.exponent));
+        found.sort_by_cached_key(|at| (at.start_time_ms, at.property, at.unit.clone(), at.exponent, at.subject));
         found
     }
 }
 
-impl Aggregator<(B256, String, i8)> {
+impl Aggregator<AggregateKey> {
     /// Adds an observation from outside the index, or returns `false` if the page is full.
     pub fn add_record(&mut self, record: ObservationRecord) -> bool {
         let summary = Summary::of(record.time_ms, record.number);
+        let subject = (record.subject != record.source && !self.summation.merges_subjects).then_some(record.subject);
         let ObservationRecord { kind, possible_duplicate, property, mapping_id, unit, exponent, .. } = record;
-        let key = (property, unit.clone(), exponent);
-        let quantity = || Ok::<_, Infallible>(Quantity { property, mapping_id, unit, exponent });
+        let key = (property, unit.clone(), exponent, subject);
+        let quantity = || Ok::<_, Infallible>(Quantity { subject, property, mapping_id, unit, exponent });
         let Ok(is_added) = self.add(key, Sample { kind, possible_duplicate, summary: &summary }, quantity);
         is_added
     }
@@ -181,7 +205,7 @@ impl Aggregator<(B256, String, i8)> {
     /// page, or if they count possible duplicates that are to be left out.
     pub fn merge(&mut self, parts: &[&ObservationAggregate]) -> bool {
         if self.groups.len().saturating_add(parts.len()) > AGGREGATES_MAX
-            || (self.excludes_possible_duplicates && parts.iter().any(|part| part.possible_duplicates > 0))
+            || (self.summation.excludes_possible_duplicates && parts.iter().any(|part| part.possible_duplicates > 0))
         {
             return false;
         }
@@ -193,8 +217,9 @@ impl Aggregator<(B256, String, i8)> {
                 (all.min, all.max, all.sum) =
                     (all.min.min(part.min), all.max.max(part.max), all.sum.wrapping_add(part.sum));
             };
-            let entry = self.groups.entry((start_time_ms, (part.property, part.unit.clone(), part.exponent)));
-            entry.and_modify(add).or_insert_with(|| ObservationAggregate { start_time_ms, ..part.clone() });
+            let subject = part.subject.filter(|_| !self.summation.merges_subjects);
+            let entry = self.groups.entry((start_time_ms, (part.property, part.unit.clone(), part.exponent, subject)));
+            entry.and_modify(add).or_insert_with(|| ObservationAggregate { start_time_ms, subject, ..part.clone() });
         }
         true
     }
@@ -202,7 +227,8 @@ impl Aggregator<(B256, String, i8)> {
 
 /// A page of aggregates from the rows and rollups of the index.
 struct IndexAggregator {
-    page: Aggregator<u64>,
+    /// The aggregates by the number of their first field, and that of their subject.
+    page: Aggregator<(u64, Option<u64>)>,
     /// The first field with each property, unit and scale, which stands for all of them.
     first_fields: BTreeMap<(u64, String, i8), u64>,
     group_of: BTreeMap<u64, u64>,
@@ -215,24 +241,39 @@ impl IndexAggregator {
         })
     }
 
-    fn add(&mut self, dictionary: &mut Dictionary<'_>, field: &Field, cell: &Cell) -> Result<bool, StorageError> {
+    fn add(
+        &mut self,
+        dictionary: &mut Dictionary<'_>,
+        field: &Field,
+        cell: &Cell,
+        subject: Option<u64>,
+    ) -> Result<bool, StorageError> {
         let group = self.group(cell.field, field);
         let sample = Sample { kind: field.kind, possible_duplicate: field.possible_duplicate, summary: &cell.summary };
-        self.page.add(group, sample, || {
+        self.page.add((group, subject), sample, || {
+            let subject = subject.map(|subject| dictionary.name(subject)).transpose()?;
             let property = dictionary.name(field.property)?;
             let mapping_id = dictionary.name(field.mapping)?;
-            Ok(Quantity { property, mapping_id, unit: field.unit.clone(), exponent: field.exponent })
+            Ok(Quantity { subject, property, mapping_id, unit: field.unit.clone(), exponent: field.exponent })
         })
     }
 
     fn add_hit(&mut self, dictionary: &mut Dictionary<'_>, hit: &Hit<'_>) -> Result<Flow, StorageError> {
         let cell = Cell { field: hit.value.field, summary: Summary::of(hit.row.time_ms, hit.value.number) };
-        Ok(if self.add(dictionary, hit.field, &cell)? { Flow::Continue } else { Flow::Stop })
+        let is_apart = hit.row.subject != hit.row.source && !self.page.summation.merges_subjects;
+        Ok(if self.add(dictionary, hit.field, &cell, is_apart.then_some(hit.row.subject))? {
+            Flow::Continue
+        } else {
+            Flow::Stop
+        })
     }
 
     /// Adds the rollups of a span. Adds nothing and returns `false` if they do not fit on the page, or if the edge of an
     /// interval or of the time range divides a cell.
     fn add_span(&mut self, search: &mut Search<'_>, span: BlockSpan) -> Result<bool, StorageError> {
+        if !self.page.summation.merges_subjects && span.may_have_other_subjects(search)? {
+            return Ok(false);
+        }
         let (Some(mut cells), Some(times_ms)) = (span.cells(search)?, search.times_ms()) else { return Ok(false) };
         cells.retain(|cell| cell.summary.last_ms >= *times_ms.start() && cell.summary.first_ms <= *times_ms.end());
         let mut new = BTreeSet::new();
@@ -241,7 +282,7 @@ impl IndexAggregator {
             let field = search.dictionary.field(cell.field)?;
             let start_ms = self.page.interval_start(first_ms);
             let group = self.group(cell.field, &field);
-            if !self.page.groups.contains_key(&(start_ms, group)) {
+            if !self.page.groups.contains_key(&(start_ms, (group, None))) {
                 new.insert((start_ms, group));
             }
             let is_whole = times_ms.contains(&first_ms)
@@ -253,7 +294,7 @@ impl IndexAggregator {
         }
         for cell in &cells {
             let field = search.dictionary.field(cell.field)?;
-            self.add(&mut search.dictionary, &field, cell)?;
+            self.add(&mut search.dictionary, &field, cell, None)?;
         }
         Ok(true)
     }
@@ -309,7 +350,7 @@ impl AggregatePage {
     /// Implements [`crate::Storage::aggregate_observations`].
     pub(crate) fn read(index: ObservationIndex<'_>, query: &AggregateQuery) -> Result<Self, StorageError> {
         let mut search = Search::new(index, &query.filter, Direction::Forward, query.steps_max)?;
-        let page = Aggregator::new(query.interval_ms, query.excludes_possible_duplicates);
+        let page = Aggregator::new(query.summation);
         let mut aggregator = IndexAggregator { page, first_fields: BTreeMap::new(), group_of: BTreeMap::new() };
         let from = query.cursor.and_then(|cursor| cursor.position);
         let next = if query.filter.has_time_order() {

@@ -4,6 +4,7 @@
 use super::{
     ObservationRecord,
     dictionary::{Dictionary, Numbering, SharedNames},
+    repeats::{NewestTimes, RepeatFinder},
 };
 use crate::{
     StorageError,
@@ -45,12 +46,13 @@ pub(super) struct EntryWriter {
     names: Numbering<B256>,
     fields: Numbering<Vec<u8>>,
     listings: LruMap<(u64, u64), Listing>,
+    newest: NewestTimes,
 }
 
 impl Default for EntryWriter {
     fn default() -> Self {
         let listings = LruMap::new(ByLength::new(LISTINGS_CACHED_MAX));
-        Self { names: Numbering::of_names(), fields: Numbering::of_fields(), listings }
+        Self { names: Numbering::of_names(), fields: Numbering::of_fields(), listings, newest: NewestTimes::default() }
     }
 }
 
@@ -70,9 +72,10 @@ impl EntryWriter {
         let mut previous_ms = 0;
         let mut used = BTreeMap::new();
         let mut recent = Vec::new();
+        let mut finder = RepeatFinder::new(database);
         let row_of = |at: &ObservationRecord| (at.transaction, at.log, at.time_ms, at.source, at.subject);
         for records in observations.chunk_by(|one, other| row_of(one) == row_of(other)) {
-            let row = self.row(database, records, &mut used, &mut recent)?;
+            let row = self.row(database, records, &mut used, &mut recent, &mut finder)?;
             let is_listed = self.must_list(block, &row);
             let body = row.encode(row.source);
             BlockRow { source: row.source, time_ms: row.time_ms, is_listed, body: &body }
@@ -104,16 +107,19 @@ impl EntryWriter {
         records: &'r [ObservationRecord],
         used: &mut BTreeMap<u64, FieldNames>,
         recent: &mut Vec<(&'r ObservationRecord, u64)>,
+        finder: &mut RepeatFinder<'r>,
     ) -> Result<Row, StorageError> {
         let first = &records[0];
         let source = self.names.number(database, first.source)?;
         let subject = self.names.number(database, first.subject)?;
+        let repeats = finder.find(&mut self.newest, subject, records)?;
         let mut values = Vec::with_capacity(records.len());
         for (position, record) in records.iter().enumerate() {
             let field = match recent.get(position) {
+                _ if repeats.contains(&position) => self.field_number(database, record, true, used)?,
                 Some((known, field)) if have_same_field(known, record) => *field,
                 _ => {
-                    let field = self.field_number(database, record, used)?;
+                    let field = self.field_number(database, record, false, used)?;
                     recent.truncate(position);
                     recent.push((record, field));
                     field
@@ -129,6 +135,7 @@ impl EntryWriter {
         &mut self,
         database: &Database,
         record: &ObservationRecord,
+        is_repeat: bool,
         used: &mut BTreeMap<u64, FieldNames>,
     ) -> Result<u64, StorageError> {
         let mut name = |name| self.names.number(database, name);
@@ -142,6 +149,7 @@ impl EntryWriter {
             time_source: record.time_source,
             trust_level: record.trust_level,
             possible_duplicate: record.possible_duplicate,
+            is_repeat,
             unit: record.unit.clone(),
         };
         let number = self.fields.number(database, field.encode())?;

@@ -17,6 +17,7 @@
 //! - Observations disappear from queries when their block is pruned, and are deleted once their whole epoch is. The
 //!   dictionary and the bindings are never pruned.
 //! - The aggregates of fleets come from [`rollups`] wherever those give the same result as the rows.
+//! - The index keeps every observation. A query leaves out the [`repeats`] and the invalid ones if its [`Omissions`] say so.
 //! - If the marker is absent, there is no index. Any remaining records are left over from an interrupted removal.
 mod aggregate;
 mod chain_order;
@@ -25,6 +26,7 @@ mod entries;
 mod lag;
 mod numbered;
 mod query;
+mod repeats;
 mod retention;
 mod rollups;
 mod search;
@@ -32,13 +34,16 @@ mod skipped;
 mod time_order;
 mod write;
 
-pub use aggregate::{AGGREGATES_MAX, AggregatePage, AggregateQuery, Aggregator, ObservationAggregate};
+pub use aggregate::{
+    AGGREGATES_MAX, AggregateKey, AggregatePage, AggregateQuery, Aggregator, ObservationAggregate, Summation,
+};
 pub use lag::IndexStatus;
 pub use numbered::{NumberedObservation, NumberedPage};
 pub use query::{
     IndexedObservation, OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationPage,
-    ObservationQuery, SearchedBlocks,
+    ObservationQuery, Omissions, SearchedBlocks,
 };
+pub use repeats::REPEAT_SEARCH_MAX;
 pub use retention::RetainedHistory;
 pub use rollups::ROLLUP_CELLS_MAX;
 pub(crate) use skipped::SkippedItems;
@@ -161,6 +166,8 @@ pub(crate) struct ObservationsState {
     pub(crate) next: BlockNumberWatch,
     /// The block from which the index is complete, except for blocks that were pruned since the last write.
     first: AtomicU64,
+    /// The block before which the index lacks the marks of [`repeats`] and of subjects in [`rollups`].
+    unmarked: AtomicU64,
     /// The backfilled blocks below `first` that have been indexed so far.
     backfilled: Mutex<Range<u64>>,
     writer: Mutex<IndexWriter>,
@@ -177,6 +184,7 @@ impl ObservationsState {
         Ok(Self {
             next: BlockNumberWatch::new(marker(meta::OBSERVED)?),
             first: AtomicU64::new(marker(meta::FIRST_OBSERVED)?),
+            unmarked: AtomicU64::new(repeats::unmarked_blocks(database, marker(meta::OBSERVED)?)?),
             backfilled: Mutex::new(marker(meta::OBSERVED_BACKFILL_START)?..marker(meta::OBSERVED_BACKFILL_END)?),
             writer: Mutex::default(),
             names: SharedNames::default(),

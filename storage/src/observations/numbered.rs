@@ -62,7 +62,7 @@ fn read_block(search: &mut Search<'_>, block: u64, found: &mut Vec<NumberedObser
     let mut row = Row::default();
     let mut item = None;
     let mut index = 0_u32;
-    for stored in rows {
+    for (stored, place) in rows.into_iter().zip(0_u32..) {
         // Rows that do not match are decoded too, because one log can have several.
         row.decode(stored.source, stored.time_ms, stored.body)?;
         if item.replace((row.transaction, row.log)) != Some((row.transaction, row.log)) {
@@ -75,7 +75,7 @@ fn read_block(search: &mut Search<'_>, block: u64, found: &mut Vec<NumberedObser
                 continue;
             }
             let field = search.dictionary.field(value.field)?;
-            if search.properties.accepts(field.property) && search.fleets.accepts(field.fleet) {
+            if search.accepts_value((block, place), &row, value, &field)? {
                 found.push(NumberedObservation { block, index, record: search.dictionary.record(&row, value)? });
             }
         }

@@ -13,6 +13,8 @@ use crate::{
     columns::Column,
 };
 use alloy_primitives::{B256, Bytes};
+use pervade_contracts::corrections::InvalidRanges;
+use std::sync::Arc;
 
 /// The default limit on the work of one query, in steps of a few hundred nanoseconds. Reading a row takes one step. A
 /// query that reaches its limit returns a cursor, even if it has found nothing.
@@ -40,6 +42,26 @@ pub struct ObservationFilter {
     /// Whether the event times may start at [`RetainedHistory::usual_time_ms`]. The caller must then report the times
     /// from [`RetainedHistory::postdated_from_ms`] to [`RetainedHistory::time_ms`] as a gap.
     pub allows_postdated_gap: bool,
+    /// The matches to leave out.
+    pub omissions: Omissions,
+}
+
+/// The observations that do not count, although a store keeps them. The default leaves out none.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Omissions {
+    /// Whether to leave out each observation that [repeats](ObservationRecord::repeats) an earlier one.
+    pub repeats: bool,
+    /// The corrections to apply.
+    pub invalid: Arc<InvalidRanges>,
+}
+
+impl Omissions {
+    /// Returns the omissions of a search for latest values. Among equal times, the last message wins, as on chain. That
+    /// holds even if it returns to an earlier value.
+    #[must_use]
+    pub fn for_latest(&self) -> Self {
+        Self { repeats: false, invalid: self.invalid.clone() }
+    }
 }
 
 impl ObservationFilter {
@@ -193,6 +215,7 @@ impl ObservationPage {
     pub(crate) fn read_latest(index: ObservationIndex<'_>, query: &ObservationQuery) -> Result<Self, StorageError> {
         let filter = ObservationFilter {
             sources: query.filter.sources.iter().take(1).copied().collect(),
+            omissions: query.filter.omissions.for_latest(),
             ..query.filter.clone()
         };
         let mut search = Search::new(index, &filter, Direction::Backward, query.steps_max)?;
@@ -219,7 +242,9 @@ impl ObservationPage {
             let run = TimeRun::new(subject, vec![BUCKETS_OF_SERIES, source, subject, property]);
             let before = found.len();
             let paused = time_order::merge(&mut search, vec![run], from, &mut |dictionary, hit| {
-                for value in hit.row.values.iter().filter(|_| hit.row.subject == subject) {
+                // A correction can have left out the property, and not the row's other ones.
+                let is_of_series = hit.row.subject == subject && hit.field.property == property;
+                for value in hit.row.values.iter().filter(|_| is_of_series) {
                     if dictionary.field(value.field)?.property == property {
                         found.push(IndexedObservation { block: hit.block, record: dictionary.record(hit.row, value)? });
                         return Ok(Flow::Stop);

@@ -7,7 +7,10 @@
 //! A rollup is written after the last block of its span and never changes: a late reading is in the span of its own
 //! block. The rollups of a span are complete if it lies between the first indexed block and the marker `rolled_up`,
 //! which is written after them. A fleet without a record then has no values in the span.
-use super::{aggregate::AGGREGATED_KINDS, dictionary::Dictionary, search::Search};
+//!
+//! Cells do not tell devices or subjects apart. A query reads the rows instead wherever that matters: if a correction
+//! touches a cell, or if the fleet has readings about other subjects than its devices.
+use super::{aggregate::AGGREGATED_KINDS, dictionary::Dictionary, repeats::can_repeat, search::Search};
 use crate::{
     StorageError,
     backend::{Database, DatabaseBatch, ReadPattern},
@@ -39,6 +42,9 @@ const CATCH_UP_SPANS: usize = 64;
 const CATCH_UP_ROWS: usize = 1 << 14;
 /// The number of a query's steps that looking up a rollup costs.
 const LOOKUP_STEPS: usize = 16;
+/// The bit that turns a fleet's number into that of a marker. The marker is left out of a span if the fleet has other
+/// subjects in it, and longer spans inherit that as they do for a fleet.
+const OTHER_SUBJECTS: u64 = 1 << 62;
 
 /// A range of blocks that starts at a multiple of its length.
 #[derive(Debug, Clone, Copy)]
@@ -74,11 +80,27 @@ impl BlockSpan {
         key(&[self.last(), self.blocks, fleet])
     }
 
-    /// Returns the cells of a search's fleets and properties, or `None` if one of the fleets was left out.
+    /// Returns whether a fleet of a search can have readings about other subjects than its devices.
+    pub(super) fn may_have_other_subjects(self, search: &mut Search<'_>) -> Result<bool, StorageError> {
+        if self.first < search.unmarked {
+            return Ok(true);
+        }
+        search.charge(search.fleets.numbers().len().saturating_mul(LOOKUP_STEPS), 0);
+        for fleet in search.fleets.numbers() {
+            if search.database.get(Column::ObservationRollups, &self.key(fleet | OTHER_SUBJECTS))?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the cells that count for a search, or `None` if one of its fleets was left out, or if only the rows can
+    /// tell which values count.
     pub(super) fn cells(self, search: &mut Search<'_>) -> Result<Option<Vec<Cell>>, StorageError> {
         let keys: Vec<_> = search.fleets.numbers().iter().map(|fleet| self.key(*fleet)).collect();
         search.charge(keys.len().saturating_mul(LOOKUP_STEPS), 0);
         let database = search.database;
+        let omissions = &search.filter.omissions;
         let mut found = Vec::new();
         for key in keys {
             let Some(record) = database.get(Column::ObservationRollups, &key)? else { continue };
@@ -89,9 +111,21 @@ impl BlockSpan {
             search.charge(cells.len(), record.len());
             for cell in cells {
                 let field = search.dictionary.field(cell.field)?;
-                if search.properties.accepts(field.property) {
-                    found.push(cell);
+                if !search.properties.accepts(field.property) || (omissions.repeats && field.is_repeat) {
+                    continue;
                 }
+                if omissions.repeats && self.first < search.unmarked && can_repeat(field.time_source, field.trust_level)
+                {
+                    return Ok(None);
+                }
+                if !omissions.invalid.is_empty() {
+                    let fleet = search.dictionary.name(field.fleet)?;
+                    let property = search.dictionary.name(field.property)?;
+                    if omissions.invalid.touches(fleet, property, &(cell.summary.first_ms..=cell.summary.last_ms)) {
+                        return Ok(None);
+                    }
+                }
+                found.push(cell);
             }
         }
         Ok(Some(found))
@@ -152,6 +186,9 @@ impl RollupBuilder {
                     if field.fleet != 0 && AGGREGATED_KINDS.contains(&field.kind) {
                         let summary = Summary::of(row.time_ms, value.number);
                         self.add(field.fleet, &Cell { field: value.field, summary });
+                        if row.subject != row.source {
+                            self.left_out.insert(field.fleet | OTHER_SUBJECTS);
+                        }
                     }
                 }
             }

@@ -1,5 +1,9 @@
 //! The state that all scans of the index share: the resolved filter, the dictionary and the work limit.
-use super::{ObservationFilter, ObservationIndex, RetainedHistory, SearchedBlocks, dictionary::Dictionary};
+use super::{
+    ObservationFilter, ObservationIndex, RetainedHistory, SearchedBlocks,
+    dictionary::Dictionary,
+    repeats::{Simultaneous, can_repeat},
+};
 use crate::{
     Direction, StorageError,
     backend::{Database, ReadPattern},
@@ -11,7 +15,10 @@ use crate::{
     records::RecordIterator,
 };
 use alloy_primitives::B256;
-use std::ops::{Range, RangeInclusive};
+use std::{
+    ops::{Range, RangeInclusive},
+    sync::atomic::Ordering,
+};
 
 /// The number of steps that a seek costs.
 const SEEK_STEPS: usize = 32;
@@ -76,7 +83,7 @@ impl Criterion {
 /// One call of a query.
 pub(super) struct Search<'a> {
     index: ObservationIndex<'a>,
-    filter: &'a ObservationFilter,
+    pub(super) filter: &'a ObservationFilter,
     pub(super) database: &'a Database,
     pub(super) dictionary: Dictionary<'a>,
     pub(super) direction: Direction,
@@ -87,6 +94,10 @@ pub(super) struct Search<'a> {
     pub(super) blocks: RangeInclusive<u64>,
     times_ms: Range<u64>,
     steps_left: usize,
+    /// The block before which the index lacks its marks.
+    pub(super) unmarked: u64,
+    /// The block and index of the last unmarked row whose originals were sought, with the result.
+    simultaneous: Option<((u64, u32), Simultaneous)>,
 }
 
 impl<'a> Search<'a> {
@@ -113,6 +124,8 @@ impl<'a> Search<'a> {
             blocks: first..=filter.to_block.map_or(indexed, |last| last.min(indexed)),
             times_ms: filter.from_time_ms.unwrap_or_default()..filter.to_time_ms.unwrap_or(u64::MAX),
             steps_left: steps_max,
+            unmarked: index.store.observations.unmarked.load(Ordering::SeqCst),
+            simultaneous: None,
         };
         search.finish()?;
         Ok(search)
@@ -147,6 +160,53 @@ impl<'a> Search<'a> {
     /// Returns whether rows with this source, subject and time can match.
     pub(super) fn accepts(&self, source: u64, subject: u64, time_ms: u64) -> bool {
         self.times_ms.contains(&time_ms) && self.sources.accepts(source) && self.subjects.accepts(subject)
+    }
+
+    /// Returns whether a value of an accepted row matches the filter and counts. `place` is the row's block and index.
+    pub(super) fn accepts_value(
+        &mut self,
+        place: (u64, u32),
+        row: &Row,
+        value: &Value,
+        field: &Field,
+    ) -> Result<bool, StorageError> {
+        Ok(self.properties.accepts(field.property)
+            && self.fleets.accepts(field.fleet)
+            && !self.is_invalid(row, field)?
+            && !(self.filter.omissions.repeats && self.is_repeat(place, row, value, field)?))
+    }
+
+    fn is_invalid(&mut self, row: &Row, field: &Field) -> Result<bool, StorageError> {
+        let invalid = &self.filter.omissions.invalid;
+        if invalid.is_empty() {
+            return Ok(false);
+        }
+        // The names of a large fleet's devices are only looked up if it has a correction.
+        let fleet = (field.fleet != 0).then(|| self.dictionary.name(field.fleet)).transpose()?;
+        if fleet.is_some_and(|fleet| !invalid.concerns(fleet)) {
+            return Ok(false);
+        }
+        let source = self.dictionary.name(row.source)?;
+        Ok(invalid.covering(source, fleet, self.dictionary.name(field.property)?, row.time_ms).is_some())
+    }
+
+    fn is_repeat(&mut self, place: (u64, u32), row: &Row, value: &Value, field: &Field) -> Result<bool, StorageError> {
+        let (block, _) = place;
+        if field.is_repeat || block >= self.unmarked || !can_repeat(field.time_source, field.trust_level) {
+            return Ok(field.is_repeat);
+        }
+        let earlier = match self.simultaneous.take() {
+            Some((known, earlier)) if known == place => earlier,
+            _ => {
+                let earlier = Simultaneous::read(self.database, &mut self.dictionary, row.subject, row.time_ms, place)?;
+                self.charge(SEEK_STEPS.saturating_add(earlier.originals.len()), 0);
+                earlier
+            }
+        };
+        let record = self.dictionary.record(row, value)?;
+        let is_repeat = earlier.originals.iter().any(|original| record.repeats(original));
+        self.simultaneous = Some((place, earlier));
+        Ok(is_repeat)
     }
 
     /// Charges the work of reading `rows` rows with a total size of `bytes`.
@@ -189,8 +249,7 @@ impl<'a> Search<'a> {
         for (values_done, from_end) in (0..row.values.len()).rev().enumerate().skip(at.values_done) {
             let value = &row.values[if self.direction == Direction::Forward { values_done } else { from_end }];
             let field = self.dictionary.field(value.field)?;
-            if self.properties.accepts(field.property)
-                && self.fleets.accepts(field.fleet)
+            if self.accepts_value((at.block, at.row), row, value, &field)?
                 && let Flow::Stop = visitor(&mut self.dictionary, &Hit { block: at.block, row, value, field: &field })?
             {
                 return Ok(Some(Position { values_done, ..at }));

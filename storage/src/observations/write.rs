@@ -3,6 +3,7 @@ use super::{
     BindingChange, BlockObservations, Enrollment, ObservationIndex,
     dictionary::Dictionary,
     entries::{EntryWriter, delete_block},
+    repeats::put_marked,
     retention::put_postdated,
     rollups, skipped,
 };
@@ -67,6 +68,7 @@ impl<'a> IndexUpdater<'a> {
         batch.delete(Column::Meta, meta::OBSERVED)?;
         batch.delete(Column::Meta, meta::FIRST_OBSERVED)?;
         batch.delete(Column::Meta, meta::ROLLED_UP)?;
+        batch.delete(Column::Meta, meta::MARKED)?;
         // The new index records postdated observations by name instead.
         set_backfilled(store, &mut batch, 0..0)?;
         database.write(batch, true)?;
@@ -117,7 +119,9 @@ impl<'a> IndexUpdater<'a> {
         let mut batch = store.database.batch();
         batch.put(Column::Meta, meta::OBSERVED, &block_key(first))?;
         batch.put(Column::Meta, meta::FIRST_OBSERVED, &block_key(first))?;
+        put_marked(&mut batch, 0, first)?;
         store.database.write(batch, true)?;
+        store.observations.unmarked.store(0, Ordering::SeqCst);
         store.observations.first.store(first, Ordering::SeqCst);
         store.observations.next.set(first);
         Ok(())
@@ -139,6 +143,7 @@ impl<'a> IndexUpdater<'a> {
         prune(store, &mut writer, &mut batch, PRUNED_PER_BLOCK)?;
         let next = number.saturating_add(1);
         batch.put(Column::Meta, meta::OBSERVED, &block_key(next))?;
+        put_marked(&mut batch, store.observations.unmarked.load(Ordering::SeqCst), next)?;
         store.database.write(batch, false)?;
         writer.entries.share_names(&store.observations.names);
         store.observations.next.set(next);

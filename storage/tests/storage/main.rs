@@ -14,6 +14,7 @@ mod observation_cost;
 mod observation_model;
 mod observations;
 mod old_blocks;
+mod omissions;
 mod opening;
 mod reading;
 mod recovery;

@@ -8,7 +8,7 @@ use alloy_primitives::{B256, Bytes, I256, U256, aliases::I512};
 use pervade_storage::{
     AggregateQuery, BlockObservations, Direction, ExecutedBlock, HistoryMode, IndexedObservation, MemoryDisk,
     OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage,
-    ObservationQuery, ObservationRecord, StateChanges, Storage, StorageError,
+    ObservationQuery, ObservationRecord, StateChanges, Storage, StorageError, Summation,
 };
 use std::{collections::BTreeMap, num::NonZeroU64, sync::Arc};
 
@@ -27,7 +27,7 @@ impl Random {
         (mixed ^ (mixed >> 31)) % end
     }
 
-    fn one_in(&mut self, count: u64) -> bool {
+    pub fn one_in(&mut self, count: u64) -> bool {
         self.below(count) == 0
     }
 
@@ -46,8 +46,8 @@ fn block_time_ms(number: u64) -> u64 {
     1_800_000_000_000 + number * 2_000
 }
 
-/// The count, possible duplicates, minimum, maximum and sum for each interval, property, unit and exponent.
-pub type Aggregates = BTreeMap<(u64, B256, String, i8), (u64, u64, I512, I512, I512)>;
+/// The count, possible duplicates, minimum, maximum and sum for each interval, property, unit, exponent and subject.
+pub type Aggregates = BTreeMap<(u64, B256, String, i8, Option<B256>), (u64, u64, I512, I512, I512)>;
 
 struct World {
     random: Random,
@@ -253,8 +253,11 @@ impl World {
         let intervals_ms = [HOUR_MS / 4, HOUR_MS, 24 * HOUR_MS, 1 + self.random.below(HOUR_MS)];
         let query = AggregateQuery {
             filter,
-            interval_ms: NonZeroU64::new(intervals_ms[self.random.below(4) as usize]).unwrap(),
-            excludes_possible_duplicates: self.random.one_in(2),
+            summation: Summation {
+                interval_ms: NonZeroU64::new(intervals_ms[self.random.below(4) as usize]).unwrap(),
+                excludes_possible_duplicates: self.random.one_in(2),
+                merges_subjects: self.head().is_multiple_of(2),
+            },
             cursor: None,
             steps_max: [0, 300, OBSERVATION_STEPS_MAX][self.random.below(3) as usize],
         };
@@ -276,8 +279,11 @@ impl World {
         };
         let aggregates = AggregateQuery {
             filter: filter.clone(),
-            interval_ms: NonZeroU64::new(1 + self.random.below(3 * HOUR_MS)).unwrap(),
-            excludes_possible_duplicates: self.random.one_in(2),
+            summation: Summation {
+                interval_ms: NonZeroU64::new(1 + self.random.below(3 * HOUR_MS)).unwrap(),
+                excludes_possible_duplicates: self.random.one_in(2),
+                merges_subjects: limit == 7,
+            },
             cursor: None,
             steps_max,
         };
@@ -327,7 +333,7 @@ impl World {
     }
 }
 
-fn pages(
+pub fn pages(
     query: &ObservationQuery,
     run: impl Fn(&ObservationQuery) -> Result<ObservationPage, StorageError>,
 ) -> Vec<IndexedObservation> {
@@ -343,7 +349,7 @@ fn pages(
 }
 
 /// Returns the latest value of each subject and property. Among equal times, the first value of the last message wins.
-fn model_latest(matches: &[IndexedObservation], source: &B256) -> Vec<IndexedObservation> {
+pub fn model_latest(matches: &[IndexedObservation], source: &B256) -> Vec<IndexedObservation> {
     let message =
         |found: &IndexedObservation| (found.block, found.record.transaction, found.record.log, found.record.time_ms);
     let mut latest = BTreeMap::new();
@@ -356,19 +362,26 @@ fn model_latest(matches: &[IndexedObservation], source: &B256) -> Vec<IndexedObs
     latest.into_values().cloned().collect()
 }
 
-fn add(aggregates: &mut Aggregates, key: (u64, B256, String, i8), part: (u64, u64, I512, I512, I512)) {
+fn add(aggregates: &mut Aggregates, key: (u64, B256, String, i8, Option<B256>), part: (u64, u64, I512, I512, I512)) {
     let sum = aggregates.entry(key).or_insert((0, 0, I512::MAX, I512::MIN, I512::ZERO));
     *sum = (sum.0 + part.0, sum.1 + part.1, sum.2.min(part.2), sum.3.max(part.3), sum.4 + part.4);
 }
 
 pub fn model_aggregates(matches: &[IndexedObservation], query: &AggregateQuery) -> Aggregates {
     let mut aggregates = Aggregates::new();
-    let interval_ms = query.interval_ms.get();
+    let Summation { interval_ms, excludes_possible_duplicates, merges_subjects } = query.summation;
+    let interval_ms = interval_ms.get();
     for IndexedObservation { record, .. } in matches {
-        if record.kind == 0 && !(record.possible_duplicate && query.excludes_possible_duplicates) {
+        if record.kind == 0 && !(record.possible_duplicate && excludes_possible_duplicates) {
             let number: I512 = I256::from_raw(record.number).to_string().parse().unwrap();
-            let key =
-                (record.time_ms / interval_ms * interval_ms, record.property, record.unit.clone(), record.exponent);
+            let subject = Some(record.subject).filter(|subject| *subject != record.source && !merges_subjects);
+            let key = (
+                record.time_ms / interval_ms * interval_ms,
+                record.property,
+                record.unit.clone(),
+                record.exponent,
+                subject,
+            );
             add(&mut aggregates, key, (1, record.possible_duplicate.into(), number, number, number));
         }
     }
@@ -382,7 +395,7 @@ pub fn index_aggregates(storage: &Storage, query: &AggregateQuery) -> Aggregates
         let page = storage.aggregate_observations(&query).unwrap();
         assert!(page.found.is_sorted_by_key(|found| found.start_time_ms));
         for found in page.found {
-            let key = (found.start_time_ms, found.property, found.unit, found.exponent);
+            let key = (found.start_time_ms, found.property, found.unit, found.exponent, found.subject);
             add(&mut aggregates, key, (found.count, found.possible_duplicates, found.min, found.max, found.sum));
         }
         query.cursor = page.next;

@@ -4,7 +4,7 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use pervade_storage::{
     AGGREGATES_MAX, AggregateQuery, BindingChange, BlockObservations, Enrollment, HistoryMode, OBSERVATION_STEPS_MAX,
     ObservationFilter, ObservationOrder, ObservationOrigin, ObservationQuery, ObservationRecord, StateChanges, Storage,
-    StorageError,
+    StorageError, Summation,
 };
 use rocksdb::{DB, IteratorMode, Options};
 use std::{num::NonZeroU64, path::Path, time::Duration};
@@ -360,9 +360,9 @@ fn page_of_aggregates_is_limited() {
     let chain = burst(AGGREGATES_MAX as u64 + 1);
     let page = |to_time_ms, cursor| {
         let filter = ObservationFilter { to_time_ms: Some(to_time_ms as u64), ..ObservationFilter::default() };
-        let interval_ms = NonZeroU64::MIN;
+        let summation = Summation::every(NonZeroU64::MIN);
         let steps_max = OBSERVATION_STEPS_MAX;
-        let query = AggregateQuery { filter, interval_ms, excludes_possible_duplicates: false, cursor, steps_max };
+        let query = AggregateQuery { filter, summation, cursor, steps_max };
         let page = chain.storage().aggregate_observations(&query).unwrap();
         (page.found.len(), page.next)
     };

@@ -7,7 +7,7 @@ use crate::{
 use alloy_primitives::{B256, U256};
 use pervade_storage::{
     AGGREGATES_MAX, AggregateQuery, BlockObservations, HistoryMode, IndexedObservation, OBSERVATION_STEPS_MAX,
-    ObservationFilter, ObservationRecord, ROLLUP_CELLS_MAX,
+    ObservationFilter, ObservationRecord, ROLLUP_CELLS_MAX, Summation,
 };
 use rocksdb::{DB, Options};
 use std::num::NonZeroU64;
@@ -30,8 +30,7 @@ fn query(fleet: u8, from_block: u64, interval_ms: u64) -> AggregateQuery {
     let from_block = Some(from_block);
     AggregateQuery {
         filter: ObservationFilter { fleets, from_block, ..ObservationFilter::default() },
-        interval_ms: NonZeroU64::new(interval_ms).unwrap(),
-        excludes_possible_duplicates: false,
+        summation: Summation::every(NonZeroU64::new(interval_ms).unwrap()),
         cursor: None,
         steps_max: OBSERVATION_STEPS_MAX,
     }

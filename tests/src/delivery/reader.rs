@@ -98,7 +98,7 @@ impl LogReader {
 
 /// Returns the readings of a device from a node's history, in the order of their blocks.
 pub(super) async fn stored_readings(rpc: &Rpc, tag: B256) -> eyre::Result<Vec<Recorded>> {
-    let mut filter = json!({ "source": tag, "fromBlock": "0x0", "order": "oldestFirst" });
+    let mut filter = json!({ "source": tag, "fromBlock": "0x0", "order": "oldestFirst", "original": true });
     let mut readings = Vec::new();
     loop {
         let page = rpc.call("pervade_getObservations", json!([filter])).await?;

@@ -150,7 +150,7 @@ impl CliTestbed {
     /// # Errors
     /// Returns an error if the node does not respond.
     pub async fn observations(&self, thing: B256) -> eyre::Result<Vec<Value>> {
-        let mut filter = json!({ "source": thing, "fromBlock": "0x0", "order": "oldestFirst" });
+        let mut filter = json!({ "source": thing, "fromBlock": "0x0", "order": "oldestFirst", "original": true });
         let mut all = Vec::new();
         loop {
             let page = self.node.rpc.call("pervade_getObservations", json!([filter])).await?;

@@ -53,9 +53,9 @@ pub(crate) fn check(plan: &mut Plan<'_>, request: &ThingDescribing, draft: &Valu
         let is_polled = (url.starts_with("http") || url.starts_with("coap")) && !form[INTERVAL_TERM].is_null();
         if is_polled && is_dated && !drops_repeats {
             let message = sentence!(
-                "A reading has its own time, but each heartbeat publishes an unchanged response again, so sums and \
-                 averages count that reading several times.{}",
-                Part::hint(" To count it once, pass --drop-repeats.")
+                "A reading has its own time, but each heartbeat publishes an unchanged response again. Queries \
+                 count that reading once, but each copy costs gas.{}",
+                Part::hint(" To publish it once, pass --drop-repeats.")
             );
             plan.note("polled-repeats", message);
         }

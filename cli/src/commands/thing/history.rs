@@ -22,7 +22,7 @@ use pervade_semantics::write_rfc3339;
 use pervade_sinks::retired_thing_warning;
 use serde_json::json;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     io::{self, Write as _},
     num::NonZeroU64,
     time::Duration,
@@ -30,7 +30,7 @@ use std::{
 
 /// The timeout for one page.
 pub(super) const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The number of readings that are searched for subjects that a summary mixes.
+/// The number of readings that are searched for the rejected messages that a summary lacks.
 const SAMPLED_READINGS_MAX: u64 = 256;
 
 /// Arguments of `pervade thing latest`.
@@ -45,6 +45,9 @@ pub struct LatestArgs {
     /// Use whatever history the node retains, instead of failing if it has pruned some
     #[arg(long)]
     pub retained: bool,
+    /// Include repeats, and the readings that corrections have marked as invalid
+    #[arg(long)]
+    pub original: bool,
 }
 
 /// Arguments of `pervade thing history`.
@@ -65,10 +68,13 @@ pub struct HistoryArgs {
     /// Leave out the readings that are marked as possible duplicates
     #[arg(long)]
     pub exclude_possible_duplicates: bool,
+    /// Sum up all subjects together, such as the sensors of a fleet's devices, instead of each by itself
+    #[arg(long, requires = "interval")]
+    pub merge_subjects: bool,
 }
 
 /// Refuses a short name such as `temperature`, which would match no reading.
-pub(super) fn property_iri(text: &str) -> Result<String, &'static str> {
+pub(crate) fn property_iri(text: &str) -> Result<String, &'static str> {
     let iri = text.contains(':').then(|| text.to_owned());
     iri.ok_or("use the full IRI, such as http://qudt.org/vocab/quantitykind/Temperature")
 }
@@ -98,11 +104,12 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), CliError> {
     if let Some(interval_ms) = args.interval {
         let duplicates =
             if args.exclude_possible_duplicates { PossibleDuplicates::Exclude } else { PossibleDuplicates::Include };
+        let summed = HistoryFilter { merge_subjects: args.merge_subjects, ..filter.clone() };
         let aggregates =
-            client.aggregates(&filter, interval_ms, duplicates).await.map_err(|error| failed(&node, &error))?;
+            client.aggregates(&summed, interval_ms, duplicates).await.map_err(|error| failed(&node, &error))?;
         print(aggregates.iter().map(aggregate_line));
         warn_if_empty(aggregates.len());
-        return warn_of_hidden_details(&node, &filter).await;
+        return warn_of_gaps(&node, &filter).await;
     }
     let is_fleet = !filter.fleet.is_empty();
     let order = if is_fleet { HistoryOrder::Chain } else { HistoryOrder::Time };
@@ -135,25 +142,12 @@ fn warn_if_empty(count: usize) {
     }
 }
 
-/// Prints the periods for which the node cannot serve a private stream's readings, and warns if a device has
-/// several subjects for one property. A summary would hide both.
-async fn warn_of_hidden_details(node: &Remote, filter: &HistoryFilter) -> Result<(), CliError> {
+/// Prints the periods for which the node cannot serve a private stream's readings, which a summary would hide.
+async fn warn_of_gaps(node: &Remote, filter: &HistoryFilter) -> Result<(), CliError> {
     let mut query = json!(filter);
     query["limit"] = json!(U64::from(SAMPLED_READINGS_MAX));
     let page: ObservationPage = node.call_within("pervade_getObservations", json!([query]), PAGE_TIMEOUT).await?;
     page.gaps.iter().flatten().for_each(|gap| eprintln!("{}", watch::gap_line(gap)));
-
-    let mut subjects = BTreeMap::new();
-    let is_mixed = page.observations.iter().any(|entry| {
-        let subject = entry.observation.subject;
-        *subjects.entry((entry.source, entry.observation.property)).or_insert(subject) != subject
-    });
-    if is_mixed {
-        eprintln!(
-            "warning: these figures mix several subjects of one device, such as its housing and its probe; omit \
-             --interval to see the subject of each reading"
-        );
-    }
     Ok(())
 }
 
@@ -187,7 +181,7 @@ async fn filter(node: &Remote, args: &LatestArgs) -> Result<HistoryFilter, CliEr
     let (source, fleet): (Vec<B256>, _) = if is_fleet { (Vec::new(), vec![thing]) } else { (vec![thing], Vec::new()) };
     let property = args.property.iter().map(keccak256).collect();
     let from_block = if args.retained { HistoryStart::Earliest } else { HistoryStart::default() };
-    Ok(HistoryFilter { source, fleet, property, from_block, ..HistoryFilter::default() })
+    Ok(HistoryFilter { source, fleet, property, from_block, original: args.original, ..HistoryFilter::default() })
 }
 
 fn failed(node: &Remote, error: &ClientError) -> CliError {
@@ -207,7 +201,8 @@ fn aggregate_line(aggregate: &Aggregate) -> String {
         0 => String::new(),
         marked => format!("  [possible duplicates: {marked}]"),
     };
-    format!("{start} UTC  {property}  count {count}  min {min}  mean {mean}  max {max} {unit}{remark}")
+    let subject = aggregate.subject.map(|subject| format!("  subject {subject}")).unwrap_or_default();
+    format!("{start} UTC  {property}  count {count}  min {min}  mean {mean}  max {max} {unit}{subject}{remark}")
 }
 
 #[cfg(test)]

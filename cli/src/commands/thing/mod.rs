@@ -31,6 +31,7 @@ mod webhook;
 use crate::CliError;
 use add_args::AddArgs;
 use clap::Subcommand;
+pub(super) use history::property_iri;
 use history::{HistoryArgs, LatestArgs};
 use pervade_contracts::IThings;
 use show::ListArgs;

@@ -288,9 +288,10 @@ pub(super) fn line(entry: &ObservationEntry, now_ms: u64) -> String {
     };
     let duplicate = if entry.possible_duplicate { "  [possible duplicate]" } else { "" };
     let replayed = if entry.replayed { "  [replayed]" } else { "" };
+    let invalid = entry.correction.map(|id| format!("  [invalid according to correction {id}]")).unwrap_or_default();
     let value = &observation.value;
     let unit = &observation.unit;
-    format!("{date}{time} UTC  {property}  {value} {unit}{subject}{trust_level}{remark}{replayed}{duplicate}")
+    format!("{date}{time} UTC  {property}  {value} {unit}{subject}{trust_level}{remark}{replayed}{duplicate}{invalid}")
 }
 
 #[cfg(test)]

@@ -7,7 +7,9 @@ use super::{
     logs::{events, walk},
     matching,
 };
-use crate::{HistoryError, HistoryStores, lookup::names_with_id, observations::EntryBuilder, private::PrivateView};
+use crate::{
+    HistoryError, HistoryStores, corrections, lookup::names_with_id, observations::EntryBuilder, private::PrivateView,
+};
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -17,7 +19,7 @@ use pervade_evm_ext::{
     things::{self, ThingRecord},
 };
 use pervade_private_access::decode_log;
-use pervade_rpc_types::{ThingPage, ThingSummary};
+use pervade_rpc_types::{ReadingView, ThingPage, ThingSummary};
 use pervade_storage::{
     ContentCursor, Direction, LogFilter, ObservationFilter, ObservationOrder, ObservationQuery, StateView,
 };
@@ -460,7 +462,8 @@ fn summary(
     thing: B256,
     record: ThingRecord,
 ) -> Result<ThingSummary, HistoryError> {
-    let filter = ObservationFilter { sources: vec![thing], ..ObservationFilter::default() };
+    let omissions = corrections::omissions(stores, ReadingView::Corrected)?.for_latest();
+    let filter = ObservationFilter { sources: vec![thing], omissions, ..ObservationFilter::default() };
     let query = ObservationQuery {
         order: ObservationOrder::Time,
         direction: Direction::Backward,

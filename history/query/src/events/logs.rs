@@ -1,6 +1,6 @@
-//! Finds the events that are logs: trigger firings, request results, erasures, agreements and the logs of contracts.
+//! Finds the events that are logs: trigger firings, request results, erasures, corrections, agreements and the logs of contracts.
 use super::{AgreementFeed, BYTES_PER_EVENT, missing_block};
-use crate::{HistoryError, HistoryStores, private::latest_state, things::decode_enum};
+use crate::{HistoryError, HistoryStores, corrections, private::latest_state, things::decode_enum};
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{B256, Log, U64, U256};
 use alloy_sol_types::{SolCall, SolEvent};
@@ -8,7 +8,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrivateStreams::{AccessEnded, Committed, Erased, ReaderSet},
     ISettlement::HoldSet,
-    IThings::{Operation, Requested, StatusChanged, Triggered, reportCall},
+    IThings::{CorrectionChanged, Operation, Requested, StatusChanged, Triggered, reportCall},
     addresses::AGREEMENTS_ADDRESS,
 };
 use pervade_evm_ext::{private::Reader, things};
@@ -92,6 +92,7 @@ pub(super) fn candidates(
         (EventKind::Firing, Triggered::SIGNATURE_HASH),
         (EventKind::Request, StatusChanged::SIGNATURE_HASH),
         (EventKind::Erasure, Erased::SIGNATURE_HASH),
+        (EventKind::Correction, CorrectionChanged::SIGNATURE_HASH),
     ];
     let wanted = signatures.into_iter().filter(|(kind, _)| filter.kinds.contains(kind));
     let private = PrivateChange::SIGNATURES.into_iter().filter(|_| is_private);
@@ -234,6 +235,13 @@ impl LogReader<'_> {
         }
         if is(EventKind::Erasure, Erased::SIGNATURE_HASH) {
             return erasure(self.stores, &decode_event(log)?).map(Some);
+        }
+        // No filter applies, for the same reason as with an erasure.
+        if is(EventKind::Correction, CorrectionChanged::SIGNATURE_HASH) {
+            let CorrectionChanged { id, thing, change, .. } = decode_event(log)?;
+            let correction = corrections::after_change(self.stores, id, change)?;
+            let bytes = correction.reason.len();
+            return Ok(Some(Decoded { thing: Some(thing), detail: EventDetail::Correction(correction), bytes }));
         }
         if self.filter.kinds.contains(&EventKind::Agreement)
             && let Some(event) = self.agreements.event(log, self.filter)?

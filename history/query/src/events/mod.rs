@@ -7,7 +7,7 @@ mod readings;
 pub use blocks::archive_blocks;
 
 use crate::{
-    HistoryError, HistoryStores,
+    HistoryError, HistoryStores, corrections,
     filters::{check_ranges, check_sources_and_fleets},
     limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX},
     private::PrivateView,
@@ -19,7 +19,7 @@ use pervade_contracts::IThings::ThingRegistered;
 use pervade_evm_ext::things;
 use pervade_rpc_types::{
     AgreementEvent, BatchReadings, BlockEvents, CompactReading, EventFilter, EventId, EventKind, EventPage, KnownBlock,
-    LoggedEvent,
+    LoggedEvent, ReadingView,
 };
 use pervade_storage::{LogFilter, NumberedObservation, ObservationFilter, Storage, StorageError};
 use private::{PrivateEvents, PrivateReading};
@@ -85,6 +85,10 @@ pub fn page(
         return Err(HistoryError::argument(0, reason));
     }
     let mut view = private::open(stores, filter, has_private_role)?;
+    let omissions = corrections::omissions(stores, filter.view.unwrap_or(ReadingView::Distinct))?;
+    if let Some(view) = &mut view {
+        view.omissions = omissions.clone();
+    }
     let from = match (filter.from_event, filter.from_block) {
         (Some(_), Some(_)) => return Err(HistoryError::argument(0, "specify at most one of fromBlock and fromEvent")),
         (Some(from), None) => from,
@@ -132,6 +136,7 @@ pub fn page(
             from_time_ms: filter.from_time_ms.map(|time| time.to()),
             to_time_ms: filter.to_time_ms.map(|time| time.to()),
             allows_postdated_gap: false,
+            omissions,
         };
         let numbered = storage.numbered_observations(&filter, limit)?;
         public = numbered.found;

@@ -401,7 +401,7 @@ pub(super) fn read(
             if weight >= limit {
                 return Ok(Visit::Stop { values_done: 0 });
             }
-            for (record, value) in view.decode(stream, stored)?.into_iter().zip(1..) {
+            for (value, record) in view.decode(stream, stored)? {
                 let id = id_of(stored.position, value);
                 if id >= from && scan.accepts(&record) {
                     weight += 1 + record.data.len() / BYTES_PER_EVENT;

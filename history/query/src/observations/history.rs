@@ -6,8 +6,9 @@ use pervade_rpc_types::{GapReason, HistoryGap, ObservationEntry, RetainedHistory
 use pervade_storage::{
     AggregateQuery, Direction, IndexedObservation, OBSERVATION_STEPS_MAX, ObservationAggregate, ObservationCursor,
     ObservationFilter, ObservationOrder, ObservationPage, ObservationQuery, SearchedBlocks, Storage, StorageError,
+    Summation,
 };
-use std::{num::NonZeroU64, ops::RangeInclusive};
+use std::ops::RangeInclusive;
 
 /// An observation from either store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,11 +55,7 @@ pub(crate) trait History {
     fn search(&mut self, search: Search) -> Result<Page<Found>, HistoryError>;
     /// Returns the latest observation of each subject and property. The first value of the last message wins a tie.
     fn latest(&mut self, limit: usize) -> Result<Page<Found>, HistoryError>;
-    fn aggregate(
-        &mut self,
-        interval_ms: NonZeroU64,
-        excludes_possible_duplicates: bool,
-    ) -> Result<Page<ObservationAggregate>, HistoryError>;
+    fn aggregate(&mut self, summation: Summation) -> Result<Page<ObservationAggregate>, HistoryError>;
     /// Adds their provenance to observations.
     fn entries(&self, found: Vec<Found>) -> Result<Vec<ObservationEntry>, HistoryError>;
     fn coverage(&mut self) -> Result<Coverage, HistoryError>;
@@ -146,15 +143,11 @@ impl History for PublicHistory<'_> {
         Ok(self.page(found))
     }
 
-    fn aggregate(
-        &mut self,
-        interval_ms: NonZeroU64,
-        excludes_possible_duplicates: bool,
-    ) -> Result<Page<ObservationAggregate>, HistoryError> {
+    fn aggregate(&mut self, summation: Summation) -> Result<Page<ObservationAggregate>, HistoryError> {
         let filter = self.filter.clone();
         let cursor = self.cursor;
         let steps_max = OBSERVATION_STEPS_MAX;
-        let query = AggregateQuery { filter, interval_ms, excludes_possible_duplicates, cursor, steps_max };
+        let query = AggregateQuery { filter, summation, cursor, steps_max };
         let page = self.stores.storage().aggregate_observations(&query)?;
         self.searched = page.searched;
         Ok(Page { items: page.found, next: page.next.map(|cursor| cursor.to_bytes()) })

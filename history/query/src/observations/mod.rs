@@ -10,10 +10,12 @@ mod series;
 pub use entry::EntryBuilder;
 pub use history::skipped_gaps;
 pub(crate) use history::{Coverage, Found, History, Page, Search};
+pub use pervade_storage::Summation;
 pub use query::{BlockBound, HistoryQuery, Order, OrderBy};
 pub use series::{SampledSeries, series};
 
-use crate::{HistoryError, HistoryStores, limits::OBSERVATION_LAG_BLOCKS_MAX};
+use crate::{HistoryError, HistoryStores, corrections, limits::OBSERVATION_LAG_BLOCKS_MAX};
+use alloy_primitives::U64;
 use pervade_rpc_types::{Aggregate, AggregatePage, HistoryGap, ObservationPage, RegisteredThing};
 use pervade_storage::{Direction, IndexedObservation, ObservationAggregate, ObservationOrder, Storage};
 use std::num::NonZeroU64;
@@ -32,7 +34,7 @@ pub fn observations(stores: &HistoryStores, query: &HistoryQuery) -> Result<Obse
     let (order, direction) = query.order()?;
     let mut history = query.history(stores)?;
     let found = history.search(Search { order, direction, limit: query.limit(), from_time_ms: None, shares: 1 })?;
-    page(&mut *history, found)
+    page(stores, &mut *history, found)
 }
 
 /// Returns the newest readings of a thing, a fleet or one of its devices, and the gaps among them.
@@ -56,31 +58,54 @@ pub fn latest_values(stores: &HistoryStores, query: &HistoryQuery) -> Result<Obs
     }
     let mut history = query.history(stores)?;
     let found = history.latest(query.limit())?;
-    page(&mut *history, found)
+    page(stores, &mut *history, found)
 }
 
-fn page(history: &mut dyn History, Page { items, next }: Page<Found>) -> Result<ObservationPage, HistoryError> {
+fn page(
+    stores: &HistoryStores,
+    history: &mut dyn History,
+    Page { items, next }: Page<Found>,
+) -> Result<ObservationPage, HistoryError> {
     let Coverage { from_block, to_block, retained, gaps } = history.coverage()?;
-    Ok(ObservationPage { from_block, to_block, retained, gaps, observations: history.entries(items)?, next })
+    let mut observations = history.entries(items)?;
+    let in_force = corrections::in_force(stores)?;
+    for entry in &mut observations {
+        let observed = &entry.observation;
+        entry.correction =
+            in_force.covering(entry.source, entry.fleet, observed.property, observed.time_ms.to()).map(U64::from);
+    }
+    Ok(ObservationPage { from_block, to_block, retained, gaps, observations, next })
 }
 
 /// Returns a page of the aggregates of the matching numbers in each interval.
 pub fn aggregates(
     stores: &HistoryStores,
     query: &HistoryQuery,
-    interval_ms: NonZeroU64,
-    excludes_possible_duplicates: bool,
+    summation: Summation,
 ) -> Result<AggregatePage, HistoryError> {
     let mut history = query.history(stores)?;
-    let Page { items, next } = history.aggregate(interval_ms, excludes_possible_duplicates)?;
+    let Page { items, next } = history.aggregate(summation)?;
     let mut entries = EntryBuilder::default();
     let aggregates = items.into_iter().map(|aggregate| {
-        let ObservationAggregate { start_time_ms, property, exponent, possible_duplicates, min, max, sum, .. } =
-            aggregate;
+        let ObservationAggregate {
+            start_time_ms, subject, property, exponent, possible_duplicates, min, max, sum, ..
+        } = aggregate;
         let iri = entries.iri(stores, aggregate.mapping_id, property)?;
         let unit = aggregate.unit;
         let count = NonZeroU64::new(aggregate.count).unwrap_or(NonZeroU64::MIN);
-        Ok(Aggregate { start_time_ms, property, iri, unit, exponent, count, possible_duplicates, min, max, sum })
+        Ok(Aggregate {
+            start_time_ms,
+            subject,
+            property,
+            iri,
+            unit,
+            exponent,
+            count,
+            possible_duplicates,
+            min,
+            max,
+            sum,
+        })
     });
     let aggregates = aggregates.collect::<Result<_, HistoryError>>()?;
     let Coverage { from_block, to_block, retained, gaps } = history.coverage()?;

@@ -2,11 +2,13 @@
 use super::history::{History, PublicHistory};
 use crate::{
     HistoryError, HistoryStores,
+    corrections::omissions,
     filters::check_sources_and_fleets,
     limits::{OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
     private::{PrivateHistory, ScanCursor, Selection},
 };
 use alloy_primitives::{B256, Bytes};
+use pervade_rpc_types::ReadingView;
 use pervade_storage::{Direction, ObservationCursor, ObservationFilter, ObservationOrder, SearchedBlocks};
 use serde::Deserialize;
 use std::ops::Range;
@@ -20,6 +22,8 @@ pub struct HistoryQuery {
     pub has_private_role: bool,
     /// Whether the client expects private readings, and wants an error if the node does not know the device.
     pub private: bool,
+    /// Whether to include repeats, and the readings that corrections have marked as invalid.
+    pub original: bool,
     /// The subjects.
     pub subject: Vec<B256>,
     /// The things, contracts or private devices that have reported.
@@ -102,11 +106,12 @@ impl HistoryQuery {
         Self { cursor: Some(cursor), ..self }
     }
 
-    /// Selects the retained readings of a thing, a fleet or one of its devices.
+    /// Selects the retained readings of a thing, a fleet or one of its devices, as contracts have received them.
     pub(super) fn of_thing(thing: &pervade_rpc_types::RegisteredThing, has_private_role: bool) -> Self {
         let all = Self {
             has_private_role,
             private: thing.private,
+            original: true,
             from_block: Some(BlockBound::Earliest),
             ..Self::default()
         };
@@ -185,7 +190,8 @@ impl HistoryQuery {
         if from_time_ms.zip(to_time_ms).is_some_and(|(from, to)| from > to) {
             return Err(HistoryError::argument(self.index, "fromTimeMs is after toTimeMs"));
         }
-        Ok(ObservationFilter { from_block, to_block: Some(last), from_time_ms, to_time_ms, ..self.names() })
+        let omissions = omissions(stores, if self.original { ReadingView::Original } else { ReadingView::Corrected })?;
+        Ok(ObservationFilter { from_block, to_block: Some(last), from_time_ms, to_time_ms, omissions, ..self.names() })
     }
 
     /// Returns the filter, once the index has reached its last block or is close to it.

@@ -7,10 +7,9 @@ use crate::{
 use alloy_primitives::{Address, B256, U64};
 use pervade_private_store::Position;
 use pervade_rpc_types::{GapReason, ObservationEntry};
-use pervade_storage::{Aggregator, ObservationAggregate, ObservationFilter, ObservationOrder};
+use pervade_storage::{Aggregator, ObservationAggregate, ObservationFilter, ObservationOrder, Summation};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    num::NonZeroU64,
     ops::RangeInclusive,
     time::Instant,
 };
@@ -44,6 +43,7 @@ impl<'a> PrivateHistory<'a> {
         cursor: Option<ScanCursor>,
     ) -> Result<Self, HistoryError> {
         let mut view = PrivateView::open(stores, has_private_role)?;
+        view.omissions = range.omissions.clone();
         let stream = selection.stream;
         view.check_reader(stream)?;
         let first = range.from_block.unwrap_or(0).max(1);
@@ -73,6 +73,7 @@ impl History for PrivateHistory<'_> {
 
     /// Searches the device's newest messages. The cursor counts the series on earlier pages.
     fn latest(&mut self, limit: usize) -> Result<Page<Found>, HistoryError> {
+        self.view.omissions = self.view.omissions.for_latest();
         let mut scan = self.scan.clone().newest_first(LATEST_MESSAGES_MAX);
         // No cursor resumes this search, so it gets the time of a call instead of that of a page.
         scan.deadline = Instant::now() + self.view.stores.call_time_max;
@@ -97,16 +98,12 @@ impl History for PrivateHistory<'_> {
         Ok(Page { items: latest.into_values().skip(skipped).take(limit).collect(), next })
     }
 
-    fn aggregate(
-        &mut self,
-        interval_ms: NonZeroU64,
-        excludes_possible_duplicates: bool,
-    ) -> Result<Page<ObservationAggregate>, HistoryError> {
+    fn aggregate(&mut self, summation: Summation) -> Result<Page<ObservationAggregate>, HistoryError> {
         let order =
             if self.scan.selection.devices.is_empty() { ObservationOrder::Chain } else { ObservationOrder::Time };
         let scan = Scan { order, ..self.scan.clone() };
-        let mut aggregator = Aggregator::new(interval_ms, excludes_possible_duplicates);
-        let next = match scan.suits_rollups(interval_ms) {
+        let mut aggregator = Aggregator::new(summation);
+        let next = match scan.suits_rollups(summation.interval_ms) && self.view.omissions.repeats {
             true => self.view.aggregate_batches(&scan, self.cursor, &mut aggregator)?,
             false => self.view.visit(&scan, self.cursor, |found| aggregator.add_record(found.observation.record))?,
         };

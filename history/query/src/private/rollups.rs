@@ -2,6 +2,7 @@
 //!
 //! A rollup sums up only what the store holds, so it shows nothing beyond the member's grants.
 use super::Scan;
+use pervade_contracts::corrections::InvalidRanges;
 use pervade_private_store::Memo;
 use pervade_rpc_types::HistoryGap;
 use pervade_storage::ObservationAggregate;
@@ -10,7 +11,7 @@ use std::num::NonZeroU64;
 /// The interval of a rollup's aggregates.
 pub(super) const MINUTE_MS: NonZeroU64 = NonZeroU64::new(60_000).unwrap();
 
-/// The aggregates of one batch, and the periods of its invalid messages.
+/// The aggregates of one batch without its repeats but before any correction, and the periods of its invalid messages.
 pub(super) struct Rollup {
     pub(super) minutes: Vec<ObservationAggregate>,
     pub(super) gaps: Vec<HistoryGap>,
@@ -23,15 +24,18 @@ impl Memo for Rollup {
 }
 
 impl Rollup {
-    /// Returns the aggregates that a scan selects, or `None` if an end of its times divides one.
-    pub(super) fn selected(&self, scan: &Scan) -> Option<Vec<&ObservationAggregate>> {
+    /// Returns the aggregates that a scan selects, or `None` if an end of its times divides one or a correction touches one.
+    pub(super) fn selected(&self, scan: &Scan, invalid: &InvalidRanges) -> Option<Vec<&ObservationAggregate>> {
         let properties = &scan.selection.properties;
         let times_ms = &scan.times_ms;
         let last_ms = |it: &ObservationAggregate| it.start_time_ms.saturating_add(MINUTE_MS.get() - 1);
         let named = self.minutes.iter().filter(|it| properties.is_empty() || properties.contains(&it.property));
         let overlapping = named.filter(|it| it.start_time_ms <= *times_ms.end() && last_ms(it) >= *times_ms.start());
-        overlapping
-            .map(|it| (times_ms.contains(&it.start_time_ms) && times_ms.contains(&last_ms(it))).then_some(it))
-            .collect()
+        let is_whole = |it: &ObservationAggregate| {
+            times_ms.contains(&it.start_time_ms)
+                && times_ms.contains(&last_ms(it))
+                && !invalid.touches(scan.selection.stream, it.property, &(it.start_time_ms..=last_ms(it)))
+        };
+        overlapping.map(|it| is_whole(it).then_some(it)).collect()
     }
 }

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     HistoryError, HistoryStores,
+    corrections::omissions,
     limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_WAIT_MAX},
     observations::{EntryBuilder, Found},
 };
@@ -23,10 +24,13 @@ use pervade_contracts::{
 use pervade_evm_ext::{mapping, private::PrivateState};
 use pervade_private_access::{Mappings, PrivateProgress, PrivateStreams, Replay, decode_log};
 use pervade_private_store::{MessageFault, Position, Readings, Store, StoredMessage};
-use pervade_rpc_types::{BundleRequest, GapReason, HistoryGap, ObservationEntry, ThingPage, ThingSummary, TrustLevel};
+use pervade_rpc_types::{
+    BundleRequest, GapReason, HistoryGap, ObservationEntry, ReadingView, ThingPage, ThingSummary, TrustLevel,
+};
 use pervade_semantics::{Explanation, WorkCounter};
 use pervade_storage::{
-    Aggregator, Direction, IndexedObservation, ObservationOrder, ObservationOrigin, ObservationRecord, StateView,
+    AggregateKey, Aggregator, Direction, IndexedObservation, ObservationOrder, ObservationOrigin, ObservationRecord,
+    Omissions, REPEAT_SEARCH_MAX, StateView, Summation,
 };
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -50,6 +54,8 @@ pub struct PrivateView<'a> {
     /// A state that is at least as new as the progress.
     pub(super) state: PrivateState<'a, StateView>,
     mappings: Mappings,
+    /// The readings to leave out. A new view leaves out none.
+    pub(crate) omissions: Omissions,
     /// The periods that the call has found to lack readings so far.
     pub(super) gaps: Vec<HistoryGap>,
 }
@@ -59,8 +65,16 @@ impl<'a> PrivateView<'a> {
     pub fn if_available(stores: &'a HistoryStores, has_private_role: bool) -> Option<Self> {
         let service = stores.private.as_deref().filter(|_| has_private_role)?;
         let progress = service.progress().borrow().clone();
-        let (mappings, gaps) = Default::default();
-        progress.is_synced.then(|| Self { stores, service, progress, state: latest_state(stores), mappings, gaps })
+        let (mappings, omissions, gaps) = Default::default();
+        progress.is_synced.then(|| Self {
+            stores,
+            service,
+            progress,
+            state: latest_state(stores),
+            mappings,
+            omissions,
+            gaps,
+        })
     }
 
     /// Opens the store, after waiting briefly for it to reach the head. It must run on a blocking thread.
@@ -182,6 +196,7 @@ impl<'a> PrivateView<'a> {
         limit: usize,
     ) -> Result<ThingPage, HistoryError> {
         self.check_reader(stream)?;
+        self.omissions = omissions(self.stores, ReadingView::Corrected)?.for_latest();
         let owner = self.stream(stream)?.owner;
         let mut devices = self.store().devices(stream, after, limit + 1)?;
         let next = (devices.len() > limit).then(|| devices[limit - 1].tag.into());
@@ -215,13 +230,39 @@ impl<'a> PrivateView<'a> {
         Ok(self.mappings.read(&mut self.state, self.stores.spec().signing_domain(), stored)?)
     }
 
-    /// Returns the observations of a message, which have no transaction or log yet. A replay has none. Neither has an
-    /// invalid message, which is noted as a gap.
+    /// Returns the observations of a message that count, each after its position among all of them, from 1.
     pub(crate) fn decode(
         &mut self,
         stream: B256,
         stored: &StoredMessage,
-    ) -> Result<Vec<ObservationRecord>, HistoryError> {
+    ) -> Result<Vec<(u32, ObservationRecord)>, HistoryError> {
+        let mut records = Vec::from_iter((1..).zip(self.decode_all(stream, stored)?));
+        let invalid = &self.omissions.invalid;
+        records.retain(|(_, it)| invalid.covering(it.source, it.fleet, it.property, it.time_ms).is_none());
+
+        // A signed message has its own sequence number, even if another mapping has decoded it.
+        if !self.omissions.repeats
+            || !stored.message.signature.is_empty()
+            || !records.iter().any(|(_, it)| it.can_repeat())
+        {
+            return Ok(records);
+        }
+        let predecessors = self.mappings.predecessors(self.store(), stream, stored)?;
+        let mut searched = 0;
+        for earlier in predecessors.iter() {
+            let times_ms = earlier.span.times_ms();
+            if searched < REPEAT_SEARCH_MAX && records.iter().any(|(_, it)| times_ms.contains(&it.time_ms)) {
+                searched += 1;
+                let originals = records_of(stream, earlier, self.read(earlier)?.unwrap_or_default());
+                records.retain(|(_, it)| !originals.iter().any(|original| it.repeats(original)));
+            }
+        }
+        Ok(records)
+    }
+
+    /// Returns the observations of a message, which have no transaction or log yet. A replay has none. Neither has an
+    /// invalid message, which is noted as a gap.
+    fn decode_all(&mut self, stream: B256, stored: &StoredMessage) -> Result<Vec<ObservationRecord>, HistoryError> {
         let source = stored.position.device;
         let span = stored.span;
         let readings = self.read(stored)?.unwrap_or_else(|fault| {
@@ -233,7 +274,6 @@ impl<'a> PrivateView<'a> {
             self.gaps.push(gap(reason, Some(source), span.first_ms..span.last_ms.saturating_add(1)));
             Readings::default()
         });
-        let trust_level = if readings.is_from_device() { TrustLevel::Device } else { TrustLevel::Gateway };
 
         let domain = self.stores.spec().signing_domain();
         let store = self.store();
@@ -243,40 +283,21 @@ impl<'a> PrivateView<'a> {
         }
 
         let possible_duplicate = readings.possible_duplicate || replay == Replay::Possible;
-        let records = readings.observations.into_iter().map(|observation| ObservationRecord {
-            origin: ObservationOrigin::Observed,
-            transaction: 0,
-            log: None,
-            source,
-            fleet: (source != stream).then_some(stream),
-            trust_level: trust_level as u8,
-            possible_duplicate,
-            mapping_id: stored.message.mapping,
-            subject: observation.subject,
-            property: observation.property,
-            kind: observation.kind as u8,
-            number: observation.number.into_raw(),
-            exponent: observation.exponent,
-            time_ms: observation.time_ms,
-            time_source: observation.time_source as u8,
-            unit: observation.unit,
-            data: observation.data.into(),
-        });
-        Ok(records.collect())
+        Ok(records_of(stream, stored, Readings { possible_duplicate, ..readings }))
     }
 
     /// Returns the observations of a message that a scan selects, in the scan's direction.
     fn selected(&mut self, scan: &Scan, stored: &StoredMessage) -> Result<Vec<Found>, HistoryError> {
         let StoredMessage { position, block_number: block, block_time, gateway, .. } = *stored;
         let mut records = self.decode(scan.selection.stream, stored)?;
-        records.retain(|record| scan.accepts(record));
+        records.retain(|(_, record)| scan.accepts(record));
         if scan.is_backward() {
             records.reverse();
         }
         let message = Some(CommittedMessage { position, block_time, gateway });
         Ok(records
             .into_iter()
-            .map(|record| Found { observation: IndexedObservation { block, record }, message })
+            .map(|(_, record)| Found { observation: IndexedObservation { block, record }, message })
             .collect())
     }
 
@@ -390,7 +411,7 @@ impl<'a> PrivateView<'a> {
         &mut self,
         scan: &Scan,
         from: Option<ScanCursor>,
-        page: &mut Aggregator<(B256, String, i8)>,
+        page: &mut Aggregator<AggregateKey>,
     ) -> Result<Option<ScanCursor>, HistoryError> {
         let store = self.store();
         let stream = scan.selection.stream;
@@ -410,8 +431,8 @@ impl<'a> PrivateView<'a> {
                 // A rollup stands for a whole batch, so it cannot be used if the cursor lies within the batch.
                 let within = from.filter(|from| from.position.batch == batch && *from != start);
                 if within.is_none()
-                    && let Some(rollup) = store.memo(stream, batch, || self.roll_up(stream, batch))?
-                    && rollup.selected(scan).is_some_and(|minutes| page.merge(&minutes))
+                    && let Some(rollup) = store.memo(stream, batch, || self.roll_up_uncorrected(stream, batch))?
+                    && rollup.selected(scan, &self.omissions.invalid).is_some_and(|minutes| page.merge(&minutes))
                 {
                     self.gaps.extend(&rollup.gaps);
                     steps += rollup.gaps.len();
@@ -430,16 +451,24 @@ impl<'a> PrivateView<'a> {
         }
     }
 
+    /// Rolls up a batch without the corrections, because the rollup outlasts their changes.
+    fn roll_up_uncorrected(&mut self, stream: B256, batch: u64) -> Result<Option<Rollup>, HistoryError> {
+        let invalid = take(&mut self.omissions.invalid);
+        let rollup = self.roll_up(stream, batch);
+        self.omissions.invalid = invalid;
+        rollup
+    }
+
     /// Decodes a batch. Returns `None` if that exceeds the time or the size of a page, or if a mapping is not defined
     /// yet, so that its messages can still get readings.
     fn roll_up(&mut self, stream: B256, batch: u64) -> Result<Option<Rollup>, HistoryError> {
-        let mut minutes = Aggregator::new(MINUTE_MS, false);
+        let mut minutes = Aggregator::new(Summation::every(MINUTE_MS));
         let deadline = Instant::now() + TIME_MAX;
         let noted = take(&mut self.gaps);
         let mut is_usable = true;
         for stored in self.store().batch(stream, batch)?.unwrap_or_default() {
             let gaps = self.gaps.len();
-            is_usable = self.decode(stream, &stored)?.into_iter().all(|record| minutes.add_record(record))
+            is_usable = self.decode(stream, &stored)?.into_iter().all(|(_, record)| minutes.add_record(record))
                 && (self.gaps.len() == gaps || self.mappings.load(&mut self.state, stored.message.mapping)?.is_some())
                 && Instant::now() < deadline;
             if !is_usable {
@@ -634,6 +663,32 @@ impl<'a> PrivateView<'a> {
         }
         Err(HistoryError::BatchMissing { batch: header.number, reason: self.reason_for(stream, header)? })
     }
+}
+
+fn records_of(stream: B256, stored: &StoredMessage, readings: Readings) -> Vec<ObservationRecord> {
+    let source = stored.position.device;
+    let trust_level = if readings.is_from_device() { TrustLevel::Device } else { TrustLevel::Gateway };
+    let possible_duplicate = readings.possible_duplicate;
+    let records = readings.observations.into_iter().map(|observation| ObservationRecord {
+        origin: ObservationOrigin::Observed,
+        transaction: 0,
+        log: None,
+        source,
+        fleet: (source != stream).then_some(stream),
+        trust_level: trust_level as u8,
+        possible_duplicate,
+        mapping_id: stored.message.mapping,
+        subject: observation.subject,
+        property: observation.property,
+        kind: observation.kind as u8,
+        number: observation.number.into_raw(),
+        exponent: observation.exponent,
+        time_ms: observation.time_ms,
+        time_source: observation.time_source as u8,
+        unit: observation.unit,
+        data: observation.data.into(),
+    });
+    records.collect()
 }
 
 fn not_in_state(stream: B256, what: &str) -> HistoryError {

@@ -38,10 +38,12 @@
 //! 35-38 the clock of deadlines                                  uptime.rs
 //! 48    mapping(bytes32 => Counts)                              counts.rs
 //! 60    the progress of removing finished requests              requests/removal.rs
+//! 80-82 the corrections of readings                             corrections.rs
 //! ```
 mod accounts;
 mod backoff;
 mod balances;
+mod corrections;
 mod counts;
 mod description;
 mod entry;
@@ -78,6 +80,7 @@ mod triggers;
 mod uptime;
 mod wheel;
 
+pub use corrections::{changed_corrections, correction, has_accepted_correction};
 pub use description::check as check_description;
 pub use expected::{ExpectedSignature, PendingCall, expected_signatures};
 pub use grants::{GrantRecord, own_grant};
@@ -225,6 +228,9 @@ impl Precompile for Things {
             }),
             abi::withdrawCall::SELECTOR => frame.dispatch(Write, balances::withdraw),
             abi::countReadingsCall::SELECTOR => frame.dispatch(Write, counts::count_readings),
+            abi::invalidateReadingsCall::SELECTOR => frame.dispatch(Write, corrections::invalidate),
+            abi::acceptCorrectionCall::SELECTOR => frame.dispatch(Write, corrections::accept),
+            abi::withdrawCorrectionCall::SELECTOR => frame.dispatch(Write, corrections::withdraw),
             selector => settlement::call(frame, selector),
         }
     }

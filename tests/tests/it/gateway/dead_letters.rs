@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 async fn readings(testbed: &CliTestbed, field: &str, id: B256, count: usize, time_ms: u64) -> eyre::Result<Value> {
     let mut found = Vec::new();
     wait_until("the readings", async || {
-        let page = testbed.node.rpc.call("pervade_getObservations", json!([{ field: id }])).await?;
+        let page = testbed.node.rpc.call("pervade_getObservations", json!([{ field: id, "original": true }])).await?;
         found = page["observations"].as_array().cloned().unwrap_or_default();
         Ok(found.len() >= count)
     })

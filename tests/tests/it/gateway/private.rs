@@ -18,7 +18,7 @@ async fn status(testbed: &CliTestbed) -> eyre::Result<Value> {
 
 /// Returns the values of a device's readings, in order.
 async fn readings(testbed: &CliTestbed, tag: B256) -> eyre::Result<Vec<Option<f64>>> {
-    let mut filter = json!({ "source": tag, "fromBlock": "0x0", "order": "oldestFirst" });
+    let mut filter = json!({ "source": tag, "fromBlock": "0x0", "order": "oldestFirst", "original": true });
     let mut numbers = Vec::new();
     loop {
         let page = testbed.node.rpc.call("pervade_getObservations", json!([filter])).await?;

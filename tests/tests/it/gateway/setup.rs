@@ -17,7 +17,7 @@ async fn values(testbed: &CliTestbed, added: &str, count: usize) -> eyre::Result
     let thing = printed_id(added, "thing")?;
     let mut values = Vec::new();
     wait_until("all readings", async || {
-        let mut filter = json!({"source": thing, "fromBlock": "0x0", "order": "oldestFirst"});
+        let mut filter = json!({"source": thing, "fromBlock": "0x0", "order": "oldestFirst", "original": true});
         values.clear();
         loop {
             let page = testbed.node.rpc.call("pervade_getObservations", json!([filter])).await?;
@@ -425,7 +425,7 @@ async fn long_a_private_alarm_uses_the_current_mapping() -> eyre::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_a_summary_warns_if_it_mixes_the_sensors_of_a_device() -> eyre::Result<()> {
+async fn long_a_summary_keeps_the_sensors_of_a_device_apart() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
     let mapping = super::explain::mapping(dir.path(), "v")?;
@@ -435,11 +435,13 @@ async fn long_a_summary_warns_if_it_mixes_the_sensors_of_a_device() -> eyre::Res
     std::fs::write(&file, document.to_string())?;
     let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/a {mapping}"))?;
 
-    for (count, probe, is_mixed) in [(1, "inner", false), (2, "inner", false), (3, "outer", true)] {
+    for (count, probe, sensors) in [(1, "inner", 1), (2, "inner", 1), (3, "outer", 2)] {
         testbed.publish("a", json!({"v": count, "probe": probe}).to_string()).await?;
         values(&testbed, &added, count).await?;
-        let warnings = String::from_utf8(testbed.command("thing history urn:a --interval 1h")?.output()?.stderr)?;
-        assert_eq!(warnings.contains("mix several subjects"), is_mixed, "{warnings}");
+        // One interval holds the whole test.
+        let summary = testbed.run("thing history urn:a --interval 36500d")?;
+        assert_eq!(summary.matches("  subject 0x").count(), sensors, "{summary}");
+        assert_eq!(testbed.run("thing history urn:a --interval 36500d --merge-subjects")?.lines().count(), 1);
     }
     Ok(())
 }

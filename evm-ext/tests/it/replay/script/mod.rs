@@ -71,6 +71,7 @@ pub(crate) static PRIVATE: Network = Network {
         Segment { name: "07-large-fleets", script: private::record_fleets },
         Segment { name: "08-signatures", script: private::record_signatures },
         Segment { name: "09-chosen-times", script: private::record_chosen_times },
+        Segment { name: "10-corrections", script: private::record_corrections },
     ],
 };
 

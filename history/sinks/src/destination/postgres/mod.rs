@@ -267,6 +267,9 @@ impl PostgresTarget {
         if events.iter().any(is_private) {
             schema::add_private(&transaction, schema).await.map_err(explain)?;
         }
+        if events.iter().any(|event| matches!(event.body, Body::Record(RecordKind::Correction, _))) {
+            schema::add_corrections(&transaction, schema).await.map_err(explain)?;
+        }
         let (private, public): (Vec<_>, _) =
             events.iter().filter_map(ReadingRow::of).partition(|row| is_private(row.event));
         for (table, readings) in [(schema::READING_VALUES, public), (schema::PRIVATE_READING_VALUES, private)] {

@@ -159,6 +159,24 @@ const ERASURES: Table = Table {
         ],
     ],
 };
+/// One row for each change of a correction. The row with the highest ID has its status.
+const CORRECTIONS: Table = Table {
+    name: "corrections",
+    columns: &[
+        RECORD,
+        THING,
+        &[
+            required("correction_id", "bigint"),
+            optional("device", "text"),
+            optional("property_id", "text"),
+            required("from_time", TIME),
+            required("to_time", TIME),
+            required("author", "text"),
+            required("reason", "text"),
+            required("status", "text"),
+        ],
+    ],
+};
 const GAPS: Table = Table {
     name: "gaps",
     columns: &[
@@ -174,12 +192,13 @@ const GAPS: Table = Table {
 };
 const TABLES: [Table; 8] = [SINK, SERIES, READING_VALUES, FIRINGS, REQUESTS, AGREEMENT_EVENTS, CONTRACT_EVENTS, GAPS];
 /// The table of each kind of record.
-pub(super) const RECORD_TABLES: [(RecordKind, Table); 6] = [
+pub(super) const RECORD_TABLES: [(RecordKind, Table); 7] = [
     (RecordKind::Firing, FIRINGS),
     (RecordKind::Request, REQUESTS),
     (RecordKind::Agreement, AGREEMENT_EVENTS),
     (RecordKind::Contract, CONTRACT_EVENTS),
     (RecordKind::Erasure, ERASURES),
+    (RecordKind::Correction, CORRECTIONS),
     (RecordKind::Gap, GAPS),
 ];
 
@@ -193,9 +212,9 @@ const INDEXES: &str = "
     CREATE INDEX ON {schema}.agreement_events (agreement_id);
     CREATE INDEX ON {schema}.contract_events (time);
 ";
-/// The view. `{index}` is the end of a reading's ID.
+/// A view of the readings. `{index}` is the end of a reading's ID.
 const VIEW: &str = "
-    CREATE OR REPLACE VIEW {schema}.readings AS
+    CREATE OR REPLACE VIEW {schema}.{view} AS
     SELECT v.time, s.thing_id, s.property, v.value, s.unit, v.text_value,
         CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 1)::numeric END AS latitude,
         CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 2)::numeric END AS longitude,
@@ -204,7 +223,15 @@ const VIEW: &str = "
         v.possible_duplicate, s.kind, s.thing, s.fleet, s.subject, s.mapping_id, v.series_id, v.block_number,
         concat_ws('-', to_char(v.block_number, 'FM000000000000'), to_char(v.transaction_index, 'FM9999000000'),
             to_char(v.log_index + 1, 'FM9990000000'), {index}) COLLATE \"C\" AS id
-    FROM {schema}.reading_values v JOIN {schema}.series s ON s.id = v.series_id;
+    FROM {schema}.reading_values v JOIN {schema}.series s ON s.id = v.series_id {condition};
+";
+/// The condition that no applied correction covers a reading.
+const IS_VALID: &str = "
+    WHERE NOT EXISTS (
+        SELECT FROM {schema}.corrections c
+        WHERE c.status = 'applied' AND c.thing = coalesce(s.fleet, s.thing) AND s.thing = coalesce(c.device, s.thing)
+            AND s.property_id = coalesce(c.property_id, s.property_id) AND v.time >= c.from_time AND v.time < c.to_time
+            AND NOT EXISTS (SELECT FROM {schema}.corrections n WHERE n.correction_id = c.correction_id AND n.id > c.id))
 ";
 const PUBLIC_INDEX: &str = "to_char(v.value_index, 'FM9999900000')";
 const PRIVATE_PREFIX: &str = "'00000-' || substr(s.thing, 3) || '-' || to_char(v.message_index, 'FM000')";
@@ -213,6 +240,11 @@ impl Table {
     fn create(&self, schema: &str) -> String {
         let columns = self.list(|column| format!("{} {} {}", column.name, column.kind, column.constraint));
         format!("CREATE TABLE {schema}.{} ({columns});", self.name)
+    }
+
+    async fn exists(&self, transaction: &Transaction<'_>, schema: &str) -> Result<bool, tokio_postgres::Error> {
+        let name = format!("{schema}.{}", self.name);
+        transaction.query_one("SELECT to_regclass($1::text) IS NOT NULL", &[&name]).await?.try_get(0)
     }
 
     fn columns(&self) -> impl Iterator<Item = &'static Column> + use<> {
@@ -235,6 +267,33 @@ impl Table {
             "INSERT INTO {} SELECT {values} FROM jsonb_array_elements($1::text::jsonb) e",
             self.with_columns(schema)
         )
+    }
+}
+
+/// The parts of a schema that the sink adds when it first needs them.
+#[derive(Clone, Copy)]
+struct Additions {
+    private: bool,
+    corrections: bool,
+}
+
+impl Additions {
+    async fn read(transaction: &Transaction<'_>, schema: &str) -> Result<Self, tokio_postgres::Error> {
+        let private = has_private(transaction, schema).await?;
+        let corrections = CORRECTIONS.exists(transaction, schema).await?;
+        Ok(Self { private, corrections })
+    }
+
+    /// Returns the statements that create or replace the views.
+    fn views(self, schema: &str) -> String {
+        let view = |name, condition| VIEW.replace("{view}", name).replace("{condition}", condition);
+        let script = match self.corrections {
+            true => view("readings", IS_VALID) + &view("original_readings", ""),
+            false => view("readings", ""),
+        };
+        // The prefix is null for a public reading, and `concat_ws` skips nulls.
+        let index = if self.private { format!("{PRIVATE_PREFIX}, {PUBLIC_INDEX}") } else { PUBLIC_INDEX.to_owned() };
+        script.replace("{schema}", schema).replace("{index}", &index)
     }
 }
 
@@ -261,11 +320,12 @@ pub(super) async fn prepare(transaction: &Transaction<'_>, name: &str, genesis_h
         // `IF NOT EXISTS` would need the permission to create schemas even if this one exists.
         let mut script = if rows.is_empty() { format!("CREATE SCHEMA {schema};") } else { String::new() };
         script.extend(TABLES.iter().map(|table| table.create(&schema)));
-        script += &[INDEXES, VIEW].concat().replace("{schema}", &schema).replace("{index}", PUBLIC_INDEX);
+        script += &INDEXES.replace("{schema}", &schema);
         // This column is not part of `SINK`, because the schemas of earlier releases are valid without it.
         script += &format!("ALTER TABLE {schema}.sink ADD COLUMN filter_hash text;");
         script += &format!("INSERT INTO {schema}.sink VALUES ({VERSION}, '{genesis_hash}', NULL, now(), NULL)");
-        return transaction.batch_execute(&script).await.map_err(explain);
+        transaction.batch_execute(&script).await.map_err(explain)?;
+        return add_corrections(transaction, &schema).await.map_err(explain);
     }
     for table in TABLES {
         for Column { name: column, kind, .. } in table.columns() {
@@ -324,26 +384,41 @@ pub(super) async fn replace_filter(
 
 /// Returns whether [`add_private`] has been applied.
 pub(super) async fn has_private(transaction: &Transaction<'_>, schema: &str) -> Result<bool, tokio_postgres::Error> {
-    let marker = format!("{schema}.{}", ERASURES.name);
-    transaction.query_one("SELECT to_regclass($1::text) IS NOT NULL", &[&marker]).await?.try_get(0)
+    ERASURES.exists(transaction, schema).await
+}
+
+/// Adds the table of corrections and the views that go with it, unless they exist.
+///
+/// A schema of release 0.4.0 gets them with the first correction, so that an upgrade needs no permission to change it.
+pub(super) async fn add_corrections(transaction: &Transaction<'_>, schema: &str) -> Result<(), tokio_postgres::Error> {
+    let before = Additions::read(transaction, schema).await?;
+    if before.corrections {
+        return Ok(());
+    }
+    let script = [
+        CORRECTIONS.create(schema),
+        format!("CREATE INDEX ON {schema}.corrections (thing); CREATE INDEX ON {schema}.corrections (correction_id);"),
+        Additions { corrections: true, ..before }.views(schema),
+    ];
+    transaction.batch_execute(&script.concat()).await
 }
 
 /// Adds the columns and tables for private streams, unless they exist. The caller must hold the lock on the cursor.
 ///
 /// Only a schema that receives private events gets them, so that other sinks need no permission to change their tables.
 pub(super) async fn add_private(transaction: &Transaction<'_>, schema: &str) -> Result<(), tokio_postgres::Error> {
-    if has_private(transaction, schema).await? {
+    let before = Additions::read(transaction, schema).await?;
+    if before.private {
         return Ok(());
     }
     let columns: Vec<_> = BATCH.iter().map(|column| format!("ADD COLUMN {} {}", column.name, column.kind)).collect();
     let script = [
         // Queries lock the view before its tables. Replacing it first takes the same order, which avoids a deadlock.
-        VIEW.replace("{schema}", schema).replace("{index}", PUBLIC_INDEX),
+        before.views(schema),
         format!("ALTER TABLE {schema}.{} {};", READING_VALUES.name, columns.join(", ")),
         format!("CREATE INDEX ON {schema}.series (fleet);"),
         ERASURES.create(schema),
-        // The prefix is null for a public reading, and `concat_ws` skips nulls.
-        VIEW.replace("{schema}", schema).replace("{index}", &format!("{PRIVATE_PREFIX}, {PUBLIC_INDEX}")),
+        Additions { private: true, ..before }.views(schema),
     ];
     transaction.batch_execute(&script.concat()).await
 }

@@ -1,6 +1,7 @@
 //! Checks that privacy changes who can see a reading, and nothing else that the book does not list.
 mod agreements;
 mod alarms;
+mod corrections;
 mod lookups;
 mod meters;
 mod model;
@@ -46,8 +47,22 @@ fn random_report(random: &mut StdRng, earlier: &[Report], now_ms: u64) -> Report
     }
 }
 
-/// Compares every way of reading a source with the expected readings, which are in the order of their arrival.
-async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, expected: &[Reading]) {
+/// Compares every way of reading a source with the published readings, which are in the order of their arrival.
+async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, published: &[Reading]) {
+    check_queries(fixture, source, period, published).await;
+    check_originals(fixture, source, period, published).await;
+}
+
+/// Checks that neither repeats nor corrections take a reading out of the original view, or out of a proof.
+async fn check_originals(fixture: &Fixture, source: B256, period: &Range<u64>, published: &[Reading]) {
+    assert_eq!(fixture.readings(OBSERVATIONS, source, period, json!({"original": true})).await, published);
+    let (proved, completeness) = fixture.verified(&fixture.bundles(source, period).await).unwrap();
+    assert_eq!((&proved[..], completeness.map(|it| it.device)), (published, Some(source)));
+}
+
+/// Compares the default queries with the readings that no correction covers, including their repeats.
+async fn check_queries(fixture: &Fixture, source: B256, period: &Range<u64>, valid: &[Reading]) {
+    let expected = &Model::distinct(valid)[..];
     let mut by_time = expected.to_vec();
     by_time.sort_by_key(|reading| reading.time_ms);
     for (order_by, mut expected) in [("block", expected.to_vec()), ("time", by_time.clone())] {
@@ -59,7 +74,12 @@ async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, expected: &
     }
     let mut latest = fixture.readings("pervade_getLatestValues", source, period, json!({"limit": "0x1"})).await;
     latest.sort_by_key(|reading| reading.property);
-    assert_eq!(latest, Vec::from_iter(BTreeMap::from_iter(by_time.iter().map(|it| (it.property, *it))).into_values()));
+    let mut with_repeats = valid.to_vec();
+    with_repeats.sort_by_key(|reading| reading.time_ms);
+    assert_eq!(
+        latest,
+        Vec::from_iter(BTreeMap::from_iter(with_repeats.iter().map(|it| (it.property, *it))).into_values())
+    );
 
     // On a slow machine a page ends early, so several pages can contribute to an hour.
     let by_hour = |parts: Vec<(u64, B256, u64, i64)>| {
@@ -103,8 +123,6 @@ async fn check(fixture: &Fixture, source: B256, period: &Range<u64>, expected: &
     }
     let lines = expected.iter().map(|it| json!([clamped_rfc3339(it.time_ms), it.value.to_string(), it.trust_level]));
     assert_eq!(fixture.exported(source, period).await, Vec::from_iter(lines));
-    let (proved, completeness) = fixture.verified(&fixture.bundles(source, period).await).unwrap();
-    assert_eq!((&proved[..], completeness.map(|it| it.device)), (expected, Some(source)));
 }
 
 async fn run_random_history(member: u32, seed: u64) -> (Fixture, Model) {
@@ -178,7 +196,7 @@ async fn slow_postgres_stores_the_readings_of_the_model_for_both_paths() {
     let config = SinkConfig { url, private: true, ..SinkConfig::default() };
     Sink::new(config, None).unwrap().catch_up(fixture.local()).await.unwrap();
     for device in DEVICES {
-        let mut readings = model.readings(device, &ALWAYS);
+        let mut readings = Model::distinct(&model.readings(device, &ALWAYS));
         readings.sort_by_key(|it| (it.time_ms, it.value));
         let rows = Vec::from_iter(readings.iter().map(|it| format!("{}|{}|{}", it.time_ms, it.value, it.trust_level)));
         for id in [twins::public_id(device), device_id(device)] {

@@ -77,6 +77,18 @@ impl Model {
         }
     }
 
+    /// Returns the readings that count once, from a list in the order of their arrival.
+    pub(super) fn distinct(readings: &[Reading]) -> Vec<Reading> {
+        let mut distinct = Vec::new();
+        for reading in readings {
+            let can_repeat = reading.time_source == TimeSource::Payload && reading.trust_level == TrustLevel::Gateway;
+            if !can_repeat || !distinct.contains(reading) {
+                distinct.push(*reading);
+            }
+        }
+        distinct
+    }
+
     /// Returns the readings of a period in the order of their arrival.
     pub(super) fn readings(&self, device: u32, period: &Range<u64>) -> Vec<Reading> {
         let selected = self.readings.iter().filter(|(of, reading)| *of == device && period.contains(&reading.time_ms));

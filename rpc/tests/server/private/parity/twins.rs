@@ -7,7 +7,7 @@ use alloy_primitives::U64;
 use pervade_client::ChainIdentity;
 use pervade_contracts::{IThings, Register, digest, thing_name};
 use pervade_proofs::{BundleError, BundleVerifier, Completeness, GenesisAnchor, ProvedReading};
-use pervade_rpc_types::{EventFilter, EventKind, ObservationEntry, ProofBundle, TrustLevel};
+use pervade_rpc_types::{EventFilter, EventKind, ObservationEntry, ProofBundle, ReadingView, TrustLevel};
 use pervade_sinks::{EventId, ExportFormat, ReadingWriter};
 use std::ops::Range;
 
@@ -156,8 +156,9 @@ impl Fixture {
         let kinds = vec![EventKind::Reading];
         let source = vec![source];
         let mut file = Vec::new();
+        let view = Some(ReadingView::Corrected);
         let filter =
-            EventFilter { kinds, source, private: true, from_time_ms, to_time_ms, limit, ..Default::default() };
+            EventFilter { kinds, source, view, private: true, from_time_ms, to_time_ms, limit, ..Default::default() };
         let events = pages(self, filter, &mut EventId::default()).await.concat();
         ReadingWriter::new(&mut file, ExportFormat::Jsonl).unwrap().write(&events).unwrap();
         let lines = serde_json::Deserializer::from_slice(&file).into_iter::<Value>().map(Result::unwrap);

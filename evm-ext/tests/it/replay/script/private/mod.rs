@@ -1,6 +1,7 @@
 //! The two networks with private streams and agreements.
 mod agreements;
 mod commands;
+mod corrections;
 mod counts;
 mod fleets;
 mod public;
@@ -10,6 +11,7 @@ mod streams;
 
 pub(super) use agreements::{record as record_agreements, record_deadlines};
 pub(super) use commands::record as record_commands;
+pub(super) use corrections::record as record_corrections;
 pub(super) use counts::record as record_counts;
 pub(super) use fleets::record as record_fleets;
 pub(super) use public::record as record_public;

@@ -31,15 +31,22 @@ impl NodeClient for Registered {
 }
 
 async fn update(market: &Market, directory: &Path, is_private: bool) -> Archive {
+    archive_of(&market.fixture, directory, is_private).await
+}
+
+pub(in crate::private::parity) async fn archive_of(fixture: &Fixture, directory: &Path, is_private: bool) -> Archive {
     let location = directory.to_str().unwrap();
     let [written, mut read] = [(); 2].map(|()| Archive::at(location, None).unwrap());
-    let node = Arc::new(Registered(market.fixture.local(), location.into()));
+    let node = Arc::new(Registered(fixture.local(), location.into()));
     Box::pin(Archiver::new(node, written).with_private(is_private).catch_up(Duration::ZERO)).await.unwrap();
     assert_eq!(read.verify().await.unwrap(), [""; 0]);
     read
 }
 
-async fn exported(archive: &Archive, query: &ReadingQuery) -> Result<Vec<Value>, ArchiveError> {
+pub(in crate::private::parity) async fn exported(
+    archive: &Archive,
+    query: &ReadingQuery,
+) -> Result<Vec<Value>, ArchiveError> {
     let mut file = Vec::new();
     pervade_archiver::export(archive, query, ExportFormat::Jsonl, &mut file).await?;
     Ok(serde_json::Deserializer::from_slice(&file).into_iter().map(Result::unwrap).collect())

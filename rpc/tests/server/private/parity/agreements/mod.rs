@@ -1,5 +1,5 @@
 //! A node bills exactly the committed readings of public and private devices, or says what it lacks.
-mod archive;
+pub(super) mod archive;
 mod invoices;
 mod life_cycle;
 mod market;
@@ -52,6 +52,23 @@ async fn both_paths_bill_the_same_and_late_readings_change_no_decided_bill() {
         );
         assert_eq!(market.amounts(id), (21 + 7 + 3 + 8, 0));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn correction_changes_no_bill() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let ids = [market.agree(PUBLIC, &[1], |_| ()).await, market.agree(PRIVATE, &[1], |_| ()).await];
+    market.wait_until(125);
+    market.deliver(1, [0, 1, 2, 3, 4, 5, 6, 7]).await;
+    let before = ids.map(|id| market.amounts(id));
+    assert!(before.iter().all(|(due, _)| *due > 0), "{before:?}");
+
+    let fixture = &market.fixture;
+    fixture.invalidate(Some(1), B256::ZERO, &(0..fixture.now_ms())).await;
+    for source in fixture.twins(1) {
+        assert!(fixture.query(OBSERVATIONS, "observations", source, &(0..u64::MAX), json!({})).await.is_empty());
+    }
+    assert_eq!(ids.map(|id| market.amounts(id)), before);
 }
 
 #[tokio::test(flavor = "multi_thread")]

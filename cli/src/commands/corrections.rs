@@ -1,0 +1,172 @@
+//! The subcommands of `pervade readings` that make, list, accept and withdraw corrections.
+use super::{
+    names, print_field,
+    text::printable,
+    thing::property_iri,
+    time::{check_range, parse_time},
+};
+use crate::{
+    CliError,
+    account::{Account, AccountArgs},
+    remote::{Remote, RemoteArgs},
+};
+use alloy_primitives::{B256, U64, U256, keccak256};
+use alloy_sol_types::SolCall;
+use clap::Args;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::IThings::{acceptCorrectionCall, invalidateReadingsCall, withdrawCorrectionCall};
+use pervade_rpc_types::{Correction, CorrectionFilter, CorrectionStatus, ObservationPage};
+use pervade_sinks::clamped_rfc3339;
+use serde_json::json;
+
+/// Arguments of `pervade readings invalidate`.
+#[derive(Debug, Args)]
+pub struct InvalidateArgs {
+    /// URI of the thing, the fleet or one of its devices, or its 0x-prefixed on-chain ID
+    #[arg(value_name = "THING")]
+    pub thing: String,
+    /// Start of the range of event times: a UTC date, an RFC 3339 time, or a duration before now such as 24h
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: u64,
+    /// End of the range, which is not included [default: now]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub to: Option<u64>,
+    /// IRI of the only property to mark [default: all]
+    #[arg(long, value_name = "IRI", value_parser = property_iri)]
+    pub property: Option<String>,
+    /// Why the readings are wrong, in up to 256 bytes. All members can read it, even if the thing is private
+    #[arg(long, value_name = "TEXT")]
+    pub reason: String,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade readings corrections`.
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// URI or 0x-prefixed on-chain ID of a thing, a fleet or one of its devices [default: all]
+    #[arg(value_name = "THING")]
+    pub thing: Option<String>,
+    /// The node to ask.
+    #[command(flatten)]
+    pub remote: RemoteArgs,
+}
+
+/// Arguments of `pervade readings accept` and `pervade readings withdraw`.
+#[derive(Debug, Args)]
+pub struct CorrectionArgs {
+    /// Number of the correction, as `pervade readings corrections` lists it
+    #[arg(value_name = "NUMBER")]
+    pub correction: u64,
+    /// The account that signs.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+pub(super) async fn invalidate(args: &InvalidateArgs) -> Result<(), CliError> {
+    check_range(Some(args.from), args.to)?;
+    let account = Account::open(&args.account).await?;
+    let node = &account.node;
+    let name = match names::parse_identifier(&args.thing) {
+        Some(name) => name,
+        None => node.call("pervade_resolveThing", json!([args.thing, account.address(), true])).await?,
+    };
+    let thing = names::get(node, name).await?;
+    let property = args.property.as_ref().map(keccak256);
+    let to_ms = match args.to {
+        Some(to_ms) => to_ms,
+        None => node.now().await?.saturating_add(1).saturating_mul(1_000),
+    };
+
+    // A mistyped range or property would mark nothing. The query is only advice, and needs more rights than the call.
+    let field = if thing.as_ref().is_some_and(names::has_devices) { "fleet" } else { "source" };
+    let query = json!([{
+        field: name, "property": property, "fromBlock": "earliest", "fromTimeMs": U64::from(args.from),
+        "toTimeMs": U64::from(to_ms), "original": true, "limit": "0x1",
+    }]);
+    let page = node.call::<ObservationPage>("pervade_getObservations", query).await;
+    if page.is_ok_and(|page| page.observations.is_empty() && page.next.is_none()) {
+        eprintln!("warning: this node has no such reading yet; check the range and --property");
+    }
+
+    // The chain knows a private device only as a tag in its fleet.
+    let stream = thing.filter(|thing| thing.private).and_then(|thing| thing.fleet);
+    let call = invalidateReadingsCall {
+        thing: stream.unwrap_or(name),
+        device: if stream.is_some() { name } else { B256::ZERO },
+        property: property.unwrap_or_default(),
+        fromTimeMs: args.from,
+        toTimeMs: to_ms,
+        reason: args.reason.clone(),
+    };
+    let receipt = account.transact(THINGS_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+    let id = serde_json::from_value::<U256>(receipt["logs"][0]["topics"][1].clone());
+    let id = id.map_err(|_| node.error(format!("transaction {} made no correction", receipt["transactionHash"])))?;
+    show(node, id.saturating_to()).await
+}
+
+pub(super) async fn accept(args: &CorrectionArgs) -> Result<(), CliError> {
+    let account = Account::open(&args.account).await?;
+    account.send(THINGS_ADDRESS, &acceptCorrectionCall { id: args.correction }).await?;
+    show(&account.node, args.correction).await
+}
+
+pub(super) async fn withdraw(args: &CorrectionArgs) -> Result<(), CliError> {
+    let account = Account::open(&args.account).await?;
+    account.send(THINGS_ADDRESS, &withdrawCorrectionCall { id: args.correction }).await?;
+    show(&account.node, args.correction).await
+}
+
+pub(super) async fn list(args: &ListArgs) -> Result<(), CliError> {
+    let node = Remote::new(&args.remote.rpc);
+    let mut filter = CorrectionFilter::default();
+    if let Some(name) = &args.thing {
+        filter.thing = Some(names::find_readable(&node, name).await?);
+    }
+    loop {
+        let page: Vec<Correction> = node.call("pervade_getCorrections", json!([filter])).await?;
+        let Some(last) = page.last() else { break };
+        filter.after = Some(last.id);
+        for correction in &page {
+            print(&node, correction).await;
+            println!();
+        }
+    }
+    if filter.after.is_none() {
+        eprintln!("there are no corrections");
+    }
+    Ok(())
+}
+
+async fn show(node: &Remote, id: u64) -> Result<(), CliError> {
+    let filter = CorrectionFilter { after: Some(U64::from(id.saturating_sub(1))), thing: None };
+    let page: Vec<Correction> = node.call("pervade_getCorrections", json!([filter])).await?;
+    let correction = page.first().ok_or_else(|| node.error(format!("the node does not have correction {id} yet")))?;
+    print(node, correction).await;
+    Ok(())
+}
+
+async fn print(node: &Remote, correction: &Correction) {
+    let id = correction.id;
+    let name = correction.device.unwrap_or(correction.thing);
+    let registered = names::get(node, name).await.ok().flatten();
+    let [from, to] = [correction.from_time_ms, correction.to_time_ms].map(|time_ms| clamped_rfc3339(time_ms.to()));
+    let status = match correction.status {
+        CorrectionStatus::Applied => "applied".to_owned(),
+        CorrectionStatus::Pending => {
+            format!("pending on this node, until its member runs `pervade readings accept {id}`")
+        }
+        CorrectionStatus::Withdrawn => "withdrawn".to_owned(),
+    };
+
+    print_field("correction", &id.to_string());
+    print_field("thing", &registered.map_or_else(|| name.to_string(), |thing| thing.id));
+    if let Some(property) = correction.property {
+        print_field("property", &property.to_string());
+    }
+    print_field("invalid", &format!("from {from} to {to}"));
+    print_field("author", &correction.author.to_string());
+    print_field("reason", &printable(&correction.reason));
+    print_field("status", &status);
+}

@@ -1,0 +1,59 @@
+//! The filter and the result of `pervade_getCorrections`.
+use alloc::string::String;
+use alloy_primitives::{Address, B256, U64};
+use serde::{Deserialize, Serialize};
+
+/// The argument of `pervade_getCorrections`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub struct CorrectionFilter {
+    /// A thing, a fleet or a device whose readings the corrections can cover.
+    pub thing: Option<B256>,
+    /// The ID of the last correction of the previous call.
+    pub after: Option<U64>,
+}
+
+/// A range of readings that their owner has marked as invalid.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema), schemars(rename = "ReadingCorrection"))]
+pub struct Correction {
+    /// The number of the correction, from 1.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub id: U64,
+    /// The single thing or the fleet.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub thing: B256,
+    /// One device of the fleet, or `None` for all.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
+    pub device: Option<B256>,
+    /// One property, or `None` for all.
+    #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Hash>"))]
+    pub property: Option<B256>,
+    /// The first event time, in Unix milliseconds.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub from_time_ms: U64,
+    /// The event time at which the range ends, in Unix milliseconds. It is not included.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub to_time_ms: U64,
+    /// The account that has made the correction.
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
+    pub author: Address,
+    /// The author's explanation.
+    pub reason: String,
+    /// The effect that it has on this node now.
+    pub status: CorrectionStatus,
+}
+
+/// The effect of a correction on one node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema), schemars(rename = "ReadingCorrectionStatus"))]
+pub enum CorrectionStatus {
+    /// The node leaves out the readings.
+    Applied,
+    /// The node shows the readings, because its member has neither made nor accepted the correction.
+    Pending,
+    /// The correction has ended.
+    Withdrawn,
+}
