@@ -41,11 +41,13 @@
 //! 70    mapping(address => Mailbox)                             triggers/mailbox.rs
 //! 71    mapping(address => Arrears)                             arrears.rs
 //! 72    mapping(address => address operator)                    triggers/retries.rs
+//! 80-82 the corrections of readings                             corrections.rs
 //! ```
 mod accounts;
 mod arrears;
 mod backoff;
 mod balances;
+mod corrections;
 mod counts;
 mod description;
 mod entry;
@@ -82,6 +84,7 @@ mod triggers;
 mod uptime;
 mod wheel;
 
+pub use corrections::{changed_corrections, correction, has_accepted_correction};
 pub use description::check as check_description;
 pub use expected::{ExpectedSignature, PendingCall, expected_signatures};
 pub use grants::{GrantRecord, own_grant};
@@ -239,6 +242,9 @@ impl Precompile for Things {
             }),
             abi::withdrawCall::SELECTOR => frame.dispatch(Write, balances::withdraw),
             abi::countReadingsCall::SELECTOR => frame.dispatch(Write, counts::count_readings),
+            abi::invalidateReadingsCall::SELECTOR => frame.dispatch(Write, corrections::invalidate),
+            abi::acceptCorrectionCall::SELECTOR => frame.dispatch(Write, corrections::accept),
+            abi::withdrawCorrectionCall::SELECTOR => frame.dispatch(Write, corrections::withdraw),
             selector => settlement::call(frame, selector),
         }
     }

@@ -3,8 +3,10 @@ use crate::{Functions, v3};
 
 pub(crate) const THINGS: Functions = Functions {
     added: &[
+        (0x2a85_5da1, "invalidateReadings(bytes32,bytes32,bytes32,uint64,uint64,string)"),
         (0x2fc0_de9c, "deliveryOf(uint256)"),
         (0x3f7e_b1e0, "claimOperator(address,uint64)"),
+        (0x7dfc_2e09, "acceptCorrection(uint64)"),
         (
             0xa8e3_3e62,
             "createMessageTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,uin\
@@ -12,6 +14,7 @@ pub(crate) const THINGS: Functions = Functions {
             uint32,uint128))",
         ),
         (0xb3ab_15fb, "setOperator(address)"),
+        (0xbdf5_9848, "withdrawCorrection(uint64)"),
         (0xc10c_f3be, "retryFiring(uint256,uint64)"),
         (0xd957_2706, "skipFiring(uint256,uint64)"),
         (0xdf46_aaf3, "hasFailed(uint256,uint64)"),
