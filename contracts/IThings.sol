@@ -317,7 +317,7 @@ interface IThings is IPrecompile {
     error InvalidProof();
     /// @notice A message with sequence number {sequence} has already been published.
     error Replayed(uint64 sequence);
-    /// @notice Another message has used sequence number {sequence}; make the device count from a higher boot number.
+    /// @notice Another message has used sequence number {sequence}; make the device count from a higher boot number, or upgrade the chain to protocol version 4.
     error SequenceReused(uint64 sequence);
     /// @notice Mapping {mappingId} does not exist, cannot decode the payload, or decodes only times in the future from it.
     error PayloadRejected(bytes32 mappingId);
@@ -459,7 +459,7 @@ interface IThings is IPrecompile {
     /// and suffice for its minimum trust level, and the message is not deduplicated.
     function publish(Message calldata message) external;
     /// @notice Publishes several messages. A rejected message emits MessageRejected and does not affect the others.
-    /// @return codes For each message, 0: accepted; 1: unknown thing; 2: sequence number already used; 3: observed in the future;
+    /// @return codes For each message, 0: accepted; 1: unknown thing; 2: already published; 3: observed in the future;
     /// 4: invalid signature, or the caller cannot attest the message; 5: the mapping rejects the payload; 6: payload or signature too long;
     /// 7 (only in ingest): the thing is not in the batch's stream.
     function publishBatch(Message[] calldata messages) external returns (uint16[] memory codes);
@@ -483,10 +483,14 @@ interface IThings is IPrecompile {
     /// @notice Returns whether the thing's last message was a death certificate, which is a message with mappingId 1. The latest values
     /// of an offline thing are stale.
     function isOffline(bytes32 thing) external view returns (bool);
+    /// @notice Returns whether any message has used a sequence number.
     function isPublished(bytes32 thing, uint64 sequence) external view returns (bool);
     /// @notice Returns the fingerprints of up to one batch of published messages. A fingerprint is a nonzero hash of the payload
-    /// and the time. Unused sequence numbers and unknown things yield zero.
+    /// and the time of the first message with the sequence number. Unused sequence numbers and unknown things yield zero.
     function fingerprintsOf(bytes32[] calldata things, uint64[] calldata sequences) external view returns (uint32[] memory);
+    /// @notice Returns whether each of up to one batch of signed messages is published. Unlike isPublished, it tells apart the messages
+    /// of a device that has restarted its sequence numbers. It needs protocol version 4.
+    function arePublished(bytes32[] calldata things, uint64[] calldata sequences, uint64[] calldata timesMs, bytes32[] calldata payloadHashes) external view returns (bool[] memory);
 
     /// @return value The amount in wei that createTrigger reserves to pay for the Suspended and Ended notices.
     function triggerDeposit(Trigger calldata trigger) external view returns (uint256 value);

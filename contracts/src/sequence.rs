@@ -1,7 +1,8 @@
 //! The sequence numbers of signed messages: `boot << 32 | counter`.
 //!
-//! A device stores a new boot number once per start, and counts its messages in memory. The chain accepts any number
-//! once. A bill relies on consecutive numbers to show that no message is missing, and treats a reboot as a possible gap.
+//! A device stores a new boot number once per start, and counts its messages in memory. The chain accepts each
+//! message once, even if the device restarts its numbers. A bill relies on consecutive numbers to show that no message
+//! is missing, and treats a reboot as a possible gap.
 //!
 //! ```
 //! use pervade_contracts::sequence::{boot, counter, number};

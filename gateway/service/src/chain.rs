@@ -4,11 +4,14 @@ use super::{
     node::NodeRpc,
 };
 use crate::GatewayError;
-use alloy_primitives::{Address, B64, B256, Bytes, U64, U256};
+use alloy_primitives::{Address, B64, B256, Bytes, U64, U256, keccak256};
 use alloy_sol_types::SolCall;
 use pervade_bindings::Operation;
-use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, READ_AT_SECONDS, SEMANTICS_ADDRESS, THINGS_ADDRESS};
-use pervade_contracts::{IContractDatabase, ISemantics, IThings, SigningDomain};
+use pervade_chainspec::{
+    ProtocolVersion,
+    params::{CONTRACT_DATABASE_ADDRESS, READ_AT_SECONDS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
+};
+use pervade_contracts::{IContractDatabase, ISemantics, IThings, Rules, SigningDomain};
 pub(crate) use pervade_link::ThingsLog;
 use pervade_link::{Grant, Head, Receipt, ToNode};
 pub(crate) use pervade_rpc_types::{
@@ -51,6 +54,11 @@ impl ChainHead {
     /// Returns the block's protocol version.
     pub(crate) fn protocol_version(&self) -> u16 {
         pervade_client::protocol_version(self.nonce.0)
+    }
+
+    /// Returns the block's rules, or the newest known ones if its version is later.
+    pub(crate) fn rules(&self) -> &'static Rules {
+        Rules::for_version(ProtocolVersion::new(self.protocol_version())).unwrap_or(Rules::LATEST)
     }
 }
 
@@ -201,6 +209,20 @@ impl Chain {
         }
         let (things, sequences) = messages.iter().copied().unzip();
         self.view(&IThings::fingerprintsOfCall { things, sequences }).await
+    }
+
+    /// Returns whether the chain has each message. It must accept restarted sequence numbers.
+    pub(crate) async fn are_published(&self, messages: &[&IThings::Message]) -> Result<Vec<bool>, GatewayError> {
+        if messages.is_empty() {
+            return Ok(Vec::new());
+        }
+        let call = IThings::arePublishedCall {
+            things: messages.iter().map(|message| message.thing).collect(),
+            sequences: messages.iter().map(|message| message.sequence).collect(),
+            timesMs: messages.iter().map(|message| message.observedAtMs).collect(),
+            payloadHashes: messages.iter().map(|message| keccak256(&message.payload)).collect(),
+        };
+        self.view(&call).await
     }
 
     /// Calls a view function of the Things precompile.

@@ -3,7 +3,7 @@
 use super::{chain::Chain, limits::KEYS_MAX};
 use alloy_primitives::{B256, keccak256};
 use pervade_attestation::{CountingMeter, KeyType, PublicKey};
-use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest, sequence::fingerprint};
+use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest};
 use pervade_link::ThingKey;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,12 +67,11 @@ impl KeyCache {
         newest.is_some_and(|newest| message.sequence > newest)
     }
 
-    /// Returns whether a device has signed a new message with a number for which the chain has the fingerprint `known`.
-    pub(super) fn has_reused(&self, message: &IThings::Message, known: u32, domain: SigningDomain) -> bool {
+    /// Returns whether a message is signed with the cached key of its thing, or that key is not cached.
+    pub(super) fn may_be_genuine(&self, message: &IThings::Message, domain: SigningDomain) -> bool {
         let may_have_signed =
             |cached: &Option<DeviceKey>| cached.as_ref().is_some_and(|key| key.has_signed(message, domain));
-        fingerprint(keccak256(&message.payload), message.observedAtMs) != known
-            && self.known.get(&message.thing).is_none_or(may_have_signed)
+        self.known.get(&message.thing).is_none_or(may_have_signed)
     }
 
     /// Removes as few other keys as `things` need. It takes the lowest IDs, because devices report in turn: the key that

@@ -5,5 +5,7 @@ parameters! {
     Features {
         /// A contract gets each firing once and in order. No burst, failure or lack of funds loses one.
         owed_firings: bool,
+        /// A device may restart its sequence numbers. Only a message with the same number, time and payload is a replay.
+        restarted_numbers: bool,
     }
 }

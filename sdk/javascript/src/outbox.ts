@@ -299,8 +299,9 @@ export class Outbox {
     const deliveries: Delivery[] = [];
     const deferred: DeferredMessage[] = [];
     for (const [id, entry] of this.#entriesOf(ids)) {
-      const message = 'message' in entry ? messageFromJson(entry.message) : undefined;
-      const rejection = rejectedEvents.find(({ args }) => args.thing === message?.thing && args.sequence === message?.sequence)?.args.code ?? 0;
+      // Only its index identifies a message, because a device can restart its sequence numbers.
+      const index = 'message' in entry ? ids.indexOf(id) : undefined;
+      const rejection = rejectedEvents.find(({ args }) => args.index === index)?.args.code ?? 0;
       const rejections = this.#deferred.get(id)?.rejections ?? 0;
       if (TEMPORARY_REJECTION_CODES.includes(rejection) && rejections < REJECTIONS_MAX) {
         deferred.push({ id, due: Date.now() + INITIAL_BACKOFF_MS * 2 ** rejections, rejections: rejections + 1 });

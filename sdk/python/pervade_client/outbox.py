@@ -290,15 +290,13 @@ class Outbox:
             ids, call = _next_call(w3, self._entries(ids[:(len(ids) + 1) // 2] if had_all_gas else ids))
             self._send_first(w3, account, ids, {**call, "gas": TRANSACTION_GAS_MAX})
             return
+        # Only its index identifies a message, because a device can restart its sequence numbers.
         rejection_codes = {}
         for event in w3.pervade.things.events.MessageRejected().process_receipt(receipt, errors=DISCARD):
-            rejection_codes[event["args"]["thing"], event["args"]["sequence"]] = event["args"]["code"]
+            rejection_codes[event["args"]["index"]] = event["args"]["code"]
         delivered, deferred = [], []
         for id, entry in self._entries(ids):
-            code = 0
-            if "message" in entry:
-                message = Message.parse(entry["message"])
-                code = rejection_codes.get((message.thing, message.sequence), 0)
+            code = rejection_codes.get(ids.index(id), 0) if "message" in entry else 0
             if code in TEMPORARY_REJECTION_CODES:
                 (rejections,) = self._file.execute("SELECT rejections FROM deferred WHERE id = ?", [id]).fetchone() or (0,)
                 if rejections < REJECTIONS_MAX:

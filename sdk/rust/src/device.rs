@@ -23,8 +23,7 @@ pub enum SignatureFormat {
     Cose,
 }
 
-/// The position of a message in a device's history. The chain accepts each position only once. Take it from a
-/// [`Numbering`](crate::Numbering).
+/// The position of a message in a device's history. Take it from a [`Numbering`](crate::Numbering).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MessageNumber {
     /// The thing's generation, which is 1 until the thing is transferred, or retired and registered again.

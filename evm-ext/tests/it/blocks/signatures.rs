@@ -354,10 +354,13 @@ fn large_call_that_does_not_pay_for_its_signatures_has_none_verified() {
     };
     assert_eq!(total_of(vec![Action::Ingest { drafts: round(0), is_stale: true }]), 0);
 
-    // Only the first use of each sequence number is verified.
-    let forged = Vec::from_iter(round(0).into_iter().map(|draft| Draft { is_forged: true, ..draft }));
-    assert_eq!(total_of(vec![Action::PublishBatch([round(0), forged.clone()].concat())]), 3);
-    assert_eq!(total_of(vec![Action::PublishBatch(round(0)), Action::PublishBatch(forged)]), 3);
+    // A replay is not verified, even with a new signature. Another payload may follow a restart, so it pays for that.
+    let replays = Vec::from_iter(round(0).into_iter().map(|draft| Draft { key: Key(draft.key.0 + 1), ..draft }));
+    let others = Vec::from_iter(round(0).into_iter().map(|draft| Draft { is_forged: true, ..draft }));
+    for (second, verified) in [(replays, 3), (others, 6)] {
+        assert_eq!(total_of(vec![Action::PublishBatch([round(0), second.clone()].concat())]), verified);
+        assert_eq!(total_of(vec![Action::PublishBatch(round(0)), Action::PublishBatch(second)]), verified);
+    }
 
     let input = fixture.input(&Action::PublishBatch(round(0)));
     let by_bob = |nonce, wei: u64, gas| {

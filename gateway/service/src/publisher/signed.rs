@@ -1,6 +1,6 @@
 //! The batches of one tenant's device-signed messages.
 //!
-//! The chain accepts each sequence number of a thing once, so nothing is stored but the entries. Each source has a
+//! The chain accepts each signed message once, so nothing is stored but the entries. Each source has a
 //! cursor, and after any doubt the cursors return to the start. A batch names the pending one before it as its parent,
 //! so the messages keep their order if that one fails. A tenant that relays or forges another tenant's message cannot
 //! hold the genuine one back, because each has its own batches.
@@ -31,13 +31,14 @@ use std::collections::{BTreeMap, BTreeSet};
 const FORGED: &str = "the signature does not match the thing's registered key; the message is forged or the device uses \
                       another key";
 const REUSED: &str = "the device has signed a new message with a sequence number that is already on chain; make it count \
-                      from a higher boot number, which it keeps across restarts";
+                      from a higher boot number, which it keeps across restarts, or upgrade the chain to protocol \
+                      version 4";
 /// Rejection codes of `MessageRejected`.
 const REPLAYED: u16 = 2;
 const TOO_EARLY: u16 = 3;
 
-/// The identity of a signed message: its thing and sequence number.
-pub(crate) type MessageKey = (B256, u64);
+/// The identity of a signed message: its thing, sequence number and time. A device can restart its numbers.
+type MessageKey = (B256, u64, u64);
 
 /// The checked, signed entries of one source and tenant.
 #[derive(Debug, Clone, Copy, Default)]
@@ -59,11 +60,13 @@ pub(crate) struct SignedMember {
     device: Device,
     /// The block time after which a key that was registered before the message arrived must be known.
     key_known_ms: u64,
+    /// The position in its batch, once that is sent.
+    index: u16,
 }
 
 impl SignedMember {
-    pub(crate) fn key(&self) -> MessageKey {
-        (self.message.thing, self.message.sequence)
+    fn key(&self) -> MessageKey {
+        (self.message.thing, self.message.sequence, self.message.observedAtMs)
     }
 
     fn entry(&self) -> Entry {
@@ -86,9 +89,9 @@ pub(crate) fn encode_signed(submission: &Submission, parent: B256) -> Bytes {
 pub(crate) enum Screening {
     /// The signature is valid, or the key could not be read.
     Passed,
-    /// The chain has a message with this sequence number.
+    /// The chain has this message.
     Published,
-    /// The chain has this sequence number, but for another message.
+    /// The chain has this sequence number, but for another message, and its version allows no restart of the numbers.
     Reused,
     /// The signature does not match the thing's key.
     Mismatch,
@@ -166,12 +169,13 @@ impl SignedQueue {
         self.latest_ms = cx.input.latest_ms.unwrap_or(self.latest_ms);
         for SignedOutcome { batch, rejection } in &cx.input.outcomes {
             let Some(members) = self.sent.get_mut(&batch.hash) else { continue };
-            let Some(IThings::MessageRejected { thing, sequence, code, reason, .. }) = rejection.clone() else {
+            let Some(IThings::MessageRejected { index, code, reason, .. }) = rejection.clone() else {
                 cx.ledger.settled += members.len();
                 self.leaving.extend(std::mem::take(members).into_values().map(|member| (member.number, None)));
                 continue;
             };
-            let Some(SignedMember { number, .. }) = members.remove(&(thing, sequence)) else { continue };
+            let rejected = members.extract_if(.., |_, member| member.index == index).next();
+            let Some((_, SignedMember { number, .. })) = rejected else { continue };
             match code {
                 REPLAYED if reason.starts_with(&IThings::SequenceReused::SELECTOR) => {
                     self.leaving.push((number, Some(DropCause::Gateway(REUSED.to_owned()))));
@@ -273,7 +277,7 @@ impl SignedQueue {
                         Some(device) => Device::Instance { fleet: source, id: device.id, enroll: Vec::new() },
                         None => Device::Thing(message.thing),
                     };
-                    SignedMember { number, source, message, device, key_known_ms }
+                    SignedMember { number, source, message, device, key_known_ms, index: 0 }
                 }
                 Err(reason) => {
                     self.leaving.push((number, Some(DropCause::Gateway(reason))));
@@ -378,7 +382,8 @@ impl SignedQueue {
     }
 
     pub(super) fn on_sent(&mut self, submission: &Submission) {
-        let members = submission.signed.iter().map(|member| (member.key(), member.clone()));
+        let members = submission.signed.iter().zip(0..);
+        let members = members.map(|(member, index)| (member.key(), SignedMember { index, ..member.clone() }));
         self.sent.insert(submission.id.hash, members.collect());
         self.last_hash = batch::hash(&submission.encoded);
         self.gas.on_sent();

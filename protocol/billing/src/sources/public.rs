@@ -47,7 +47,7 @@ fn decoded(logs: &[Log], signer: Option<Signer>) -> Option<Decoded> {
         (Channel { subject: it.subject, property: it.property }, Sample { time_ms: it.timeMs, time_source, value })
     });
     let provenance = Provenance { mapping: first.mappingId, trust: first.trustLevel as u8, key };
-    // The chain accepts each number once, so no one can date a message a second time by its arrival.
+    // The chain accepts each message once, so no one can date a message a second time by its arrival.
     Some(Decoded { provenance, sequence, uses_arrival: false, values: values.collect() })
 }
 

@@ -97,15 +97,16 @@ pub fn expected_signatures(
         let checked = content
             .check(frame)
             .and_then(|()| Claim::check(&mut recorder, frame, content, signed.sequence, &signed.signature));
-        let Claim { thing, message, .. } = match checked {
+        let Claim { thing, message, fingerprint, .. } = match checked {
             Ok(claim) => claim,
             Err(NotAccepted::Rejected { .. }) => continue,
             Err(NotAccepted::Failed(error)) => return Err(error),
         };
         let Ok(key_type) = key_type(thing.key_type()) else { continue };
 
-        // If the first message with a number is accepted, the others are replays.
-        if !numbers.insert((name, signed.sequence)) {
+        // If the first of these messages is accepted, the others are replays.
+        let content = frame.rules().features.restarted_numbers.then_some(fingerprint);
+        if !numbers.insert((name, signed.sequence, content)) {
             continue;
         }
         let Some(gas) = gas_left.checked_sub(price_of(&frame.rules().gas, Work::Signature(key_type))) else { break };

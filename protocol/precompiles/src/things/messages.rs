@@ -1,4 +1,4 @@
-//! Publishes messages. A signed message is accepted once per sequence number, in any order.
+//! Publishes messages. A signed message is accepted once, in any order.
 use super::{
     IThings, Result,
     entry::Thing,
@@ -78,6 +78,24 @@ pub(super) fn fingerprints_of(frame: &mut Frame<'_>, call: IThings::fingerprints
     Ok(fingerprints)
 }
 
+pub(super) fn are_published(frame: &mut Frame<'_>, call: IThings::arePublishedCall) -> Result<Vec<bool>> {
+    check_limit(Limit::BatchItems, call.things.len(), frame.rules().limits.batch_messages_max)?;
+    for length in [call.sequences.len(), call.timesMs.len(), call.payloadHashes.len()] {
+        check_same_length(call.things.len(), length)?;
+    }
+
+    let mut published = Vec::with_capacity(call.things.len());
+    let contents = call.timesMs.into_iter().zip(call.payloadHashes);
+    for ((id, sequence), (time_ms, payload_hash)) in call.things.into_iter().zip(call.sequences).zip(contents) {
+        let fingerprint = fingerprint(payload_hash, time_ms);
+        published.push(match Thing::find(frame, id)? {
+            Some(thing) => SequenceNumber::load_for(frame, &thing, sequence, time_ms, fingerprint)?.fingerprint() != 0,
+            None => false,
+        });
+    }
+    Ok(published)
+}
+
 pub(super) fn is_offline(frame: &mut Frame<'_>, call: IThings::isOfflineCall) -> Result<bool> {
     Ok(Thing::load_any(frame, call.thing)?.is_offline())
 }
@@ -104,7 +122,7 @@ fn accept(recorder: &mut Recorder<'_>, frame: &mut Frame<'_>, message: &IThings:
 pub(super) struct Claim {
     pub(super) thing: Thing,
     number: SequenceNumber,
-    fingerprint: u32,
+    pub(super) fingerprint: u32,
     /// What the device must have signed.
     pub(super) message: DeviceMessage,
 }
@@ -124,9 +142,9 @@ impl Claim {
         }
 
         let thing = recorder.find(frame, content.name)?;
-        let number = SequenceNumber::load(frame, &thing, sequence)?;
         let payload_hash = frame.keccak(content.payload)?;
         let fingerprint = fingerprint(payload_hash, content.time_ms);
+        let number = SequenceNumber::load_for(frame, &thing, sequence, content.time_ms, fingerprint)?;
         number.check_unused(fingerprint)?;
 
         let message = DeviceMessage {

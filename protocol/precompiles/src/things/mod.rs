@@ -210,6 +210,7 @@ impl Precompile for Things {
             abi::allowanceOfCall::SELECTOR => frame.dispatch(View, refunds::allowance_of),
             abi::isPublishedCall::SELECTOR => frame.dispatch(View, messages::is_published),
             abi::fingerprintsOfCall::SELECTOR => frame.dispatch(View, messages::fingerprints_of),
+            abi::arePublishedCall::SELECTOR => frame.dispatch(View, messages::are_published),
             abi::createTriggerCall::SELECTOR => frame.dispatch(Payable, triggers::create_trigger),
             abi::triggerDepositCall::SELECTOR => frame.dispatch(View, triggers::trigger_deposit),
             abi::deleteTriggerCall::SELECTOR => frame.dispatch(Write, triggers::delete_trigger),

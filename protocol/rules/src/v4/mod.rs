@@ -10,6 +10,9 @@ pub(crate) const RULES: Rules = Rules {
     released_digest: None,
     fingerprint: include_str!("fingerprint.txt").trim_ascii_end(),
     functions: &[v3::THINGS, v3::DATABASE, v3::SEMANTICS, v3::GOVERNANCE, THINGS, DATABASE, SEMANTICS],
-    features: Features { owed_firings: true },
+    features: Features {
+        owed_firings: true,
+        restarted_numbers: true,
+    },
     ..v3::RULES
 };

@@ -442,12 +442,12 @@ impl Outbox {
         let now = backend.now();
         let mut delivered = Vec::new();
         let mut deferred = Vec::new();
-        for (id, entry) in self.store.first(count)? {
+        for (index, (id, entry)) in self.store.first(count)?.into_iter().enumerate() {
             let outcome = match entry {
                 _ if is_canceled => DeliveryOutcome::Canceled,
                 _ if !receipt.succeeded => DeliveryOutcome::Reverted,
                 OutboxEntry::Call(_) => DeliveryOutcome::Succeeded,
-                OutboxEntry::Message { message, rejections } => match rejection_code(receipt, &message) {
+                OutboxEntry::Message { message, rejections } => match rejection_code(receipt, index) {
                     Some(code) if TEMPORARY_REJECTION_CODES.contains(&code) && rejections < REJECTIONS_MAX => {
                         let rejections = rejections.saturating_add(1);
                         deferred.push((
@@ -504,10 +504,11 @@ fn next_call(entries: &[(u64, OutboxEntry)]) -> Option<(Vec<u64>, Call)> {
     Some((ids, Call::function(THINGS_ADDRESS, &IThings::publishBatchCall { messages }, 0)))
 }
 
-/// Returns the code with which the chain rejected a message of a batch, unless it was a duplicate.
-fn rejection_code(receipt: &ProvedReceipt, message: &IThings::Message) -> Option<u16> {
+/// Returns the code with which the chain rejected a message of a batch, unless it was a duplicate. Only its index
+/// identifies the message, because a device can restart its sequence numbers.
+fn rejection_code(receipt: &ProvedReceipt, index: usize) -> Option<u16> {
     let skipped = receipt.logs.iter().filter(|log| log.address == THINGS_ADDRESS);
     let skipped = skipped.filter_map(|log| IThings::MessageRejected::decode_log(log).ok());
-    let mut skipped = skipped.filter(|event| event.thing == message.thing && event.sequence == message.sequence);
+    let mut skipped = skipped.filter(|event| usize::from(event.index) == index);
     skipped.next().map(|event| event.code).filter(|code| *code != DUPLICATE_SEQUENCE)
 }

@@ -253,6 +253,16 @@ fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     let is_published = (0..2_000).map(|sequence| {
         IThings::isPublishedCall { thing: device.thing(), sequence: sequence << 8 }.abi_encode().into()
     });
+    // The first 256 numbers are used by other messages, so each lookup goes on to the place for a restarted device.
+    let are_published = (0..20).map(|day| {
+        let call = IThings::arePublishedCall {
+            things: vec![device.thing(); 256],
+            sequences: (0..256).collect(),
+            timesMs: vec![day * 86_400_000; 256],
+            payloadHashes: vec![B256::ZERO; 256],
+        };
+        call.abi_encode().into()
+    });
     let case = |function, input: &str, against| GasCase::new(function, input, against, TO);
     Ok(vec![
         case("things.publish", "32 bytes", StorageLoop::Overwrite).calls(50, publish(0, 32, 400)?),
@@ -262,6 +272,7 @@ fn messages(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
         case("things.publishBatch", "256 skipped", StorageLoop::Load).calls(1, skipped),
         case("things.ingest", "256 signed messages", StorageLoop::Overwrite).direct().calls(1, compact),
         case("things.isPublished", "", StorageLoop::Load).calls(200, is_published),
+        case("things.arePublished", "256 messages", StorageLoop::Load).calls(1, are_published),
     ])
 }
 

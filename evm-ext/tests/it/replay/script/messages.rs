@@ -32,7 +32,7 @@ fn signed_messages(chain: &mut Recorder, Telemetry { model, mapping }: Telemetry
         chain.send(OTHER, publishCall { message: numbered(chain, 256) }).gives("Replayed");
         let earlier = Message { sequence: 256, observedAtMs: unsigned.observedAtMs - 1, ..unsigned.clone() };
         let reused = signed(chain, key, earlier);
-        chain.send(OTHER, publishCall { message: reused }).gives("SequenceReused");
+        chain.send(OTHER, publishCall { message: reused }).gives("Observed");
         chain.send(OTHER, publishCall { message: unsigned.clone() }).gives("InvalidProof");
         let wrapped = Message { sequence: 1, ..unsigned.clone() };
         let cose = key.cose_sign(message_digest(chain, &wrapped).as_slice());

@@ -15,6 +15,7 @@ mod proofs;
 mod readings;
 mod registry;
 mod requests;
+mod restarts;
 mod semantics;
 mod triggers;
 mod upgrade;
@@ -92,7 +93,10 @@ pub(crate) static UPGRADED: Network = Network {
 pub(crate) static CONTINUED: Network = Network {
     name: "continued",
     genesis: upgrade::previous_genesis,
-    segments: &[Segment { name: "01-upgrade", script: upgrade::record_continuation }],
+    segments: &[
+        Segment { name: "01-upgrade", script: upgrade::record_continuation },
+        Segment { name: "02-restarts", script: restarts::record_after },
+    ],
 };
 
 pub(crate) static NETWORKS: [&Network; 6] = [&OPEN, &PERMISSIONED, &PRIVATE, &DEADLINES, &UPGRADED, &CONTINUED];

@@ -31,6 +31,7 @@ pub(super) fn record_continuation(chain: &mut Recorder) {
     let thing = sensor(chain, "urn:continued");
     let stored = define_mapping(chain, model, Format::Json, &document("$", 1));
     triggers::create(chain, consumer(0), triggers::published(thing));
+    restarts::record_before(chain);
 
     let latest = ProtocolVersion::LATEST.get();
     let upgrade = schedule_upgrade(latest, chain.now + 3_600, Readiness::AllValidators);

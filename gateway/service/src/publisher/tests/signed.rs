@@ -52,11 +52,15 @@ impl Site {
     }
 
     fn put(&mut self, source: u8, sequence: u64, bytes: usize) {
+        self.put_at(1, source, sequence, bytes);
+    }
+
+    fn put_at(&mut self, time_ms: u64, source: u8, sequence: u64, bytes: usize) {
         let payload = vec![0; bytes].into();
         let signature = vec![0; 64].into();
         let source = B256::repeat_byte(source);
         let message =
-            IThings::Message { thing: source, sequence, observedAtMs: 1, mappingId: source, payload, signature };
+            IThings::Message { thing: source, sequence, observedAtMs: time_ms, mappingId: source, payload, signature };
         let kind = EntryKind::Signed;
         let payload = message.abi_encode().into();
         let arrived_at_ms = self.input.now_ms;
@@ -286,4 +290,21 @@ fn last_log_settles_only_the_messages_that_were_not_rejected() {
     site.input.outcomes[2].rejection = None;
     assert_eq!([0, EARLY_RETRY_MS].map(|ms| site.send_after(ms)), [vec![], vec![1]]);
     assert_eq!((site.dropped, site.store.entries.len()), (1, 1));
+}
+
+#[test]
+fn backlog_of_a_restarted_device_keeps_its_order_and_its_outcomes() {
+    let mut site = Site::with([]);
+    for (time_ms, sequence) in (1..).zip([0, 1, 0, 1, 2]) {
+        site.put_at(time_ms, 0, sequence, 1);
+    }
+    assert_eq!(site.send_after(0), [0, 1, 0, 1, 2]);
+
+    // The chain finds only the second message with the number 0 too early.
+    site.mine(Some(3));
+    site.input.outcomes.drain(..2);
+    site.input.outcomes.truncate(2);
+    site.input.outcomes[1].rejection = None;
+    assert_eq!(site.send_after(0), NONE);
+    assert_eq!(site.store.entries.keys().collect::<Vec<_>>(), [&3]);
 }

@@ -11,8 +11,9 @@ use crate::{
     status::count_messages,
     subscriptions::SubscriptionManager,
 };
+use alloy_primitives::keccak256;
 use alloy_sol_types::SolEvent;
-use pervade_contracts::IThings;
+use pervade_contracts::{IThings, sequence::fingerprint};
 use pervade_journal::CLOCK_SKEW_MAX;
 use std::collections::BTreeMap;
 
@@ -38,18 +39,20 @@ impl Screener {
         members: &[SignedMember],
     ) -> Result<Vec<Screening>, GatewayError> {
         // A device that counts up, and has no other gateway, needs no round trip.
-        let is_suspect = |member: &&SignedMember| {
+        let is_suspect = |member: &SignedMember| {
             subscriptions.gateways(member.source).len() != 1 || !self.keys.is_newest(&member.message)
         };
-        let suspects: Vec<_> = members.iter().filter(is_suspect).map(SignedMember::key).collect();
+        let suspects = members.iter().enumerate().filter(|(_, member)| is_suspect(member));
+        let suspects = Vec::from_iter(suspects.map(|(index, member)| (index, &member.message)));
         let things = members.iter().map(|member| member.message.thing).collect();
-        let (answers, ()) = tokio::join!(context.chain.fingerprints(&suspects), self.keys.read(&context.chain, things));
-        let published: BTreeMap<_, _> = suspects.into_iter().zip(answers?).filter(|(_, known)| *known != 0).collect();
+        let (known, ()) = tokio::join!(look_up(context, &suspects), self.keys.read(&context.chain, things));
+        let known = known?;
+
         let mut results = Vec::new();
-        for member in members {
-            let known = published.get(&member.key()).copied();
+        for (index, member) in members.iter().enumerate() {
+            let known = known.get(&index).copied();
             let domain = context.chain.domain;
-            results.push(if known.is_some_and(|known| self.keys.has_reused(&member.message, known, domain)) {
+            results.push(if known == Some(Screening::Reused) && self.keys.may_be_genuine(&member.message, domain) {
                 Screening::Reused
             } else if known.is_some() {
                 count_messages("duplicate", 1);
@@ -65,6 +68,37 @@ impl Screener {
         }
         Ok(results)
     }
+}
+
+/// Returns the messages that the chain would reject as `Published` or `Reused`, by their index in the batch.
+async fn look_up(
+    context: &SessionContext,
+    suspects: &[(usize, &IThings::Message)],
+) -> Result<BTreeMap<usize, Screening>, GatewayError> {
+    let numbers = Vec::from_iter(suspects.iter().map(|(_, message)| (message.thing, message.sequence)));
+    let mut known = BTreeMap::new();
+    let mut restarted = Vec::new();
+    for (&(index, message), first) in suspects.iter().zip(context.chain.fingerprints(&numbers).await?) {
+        if first == 0 {
+            continue;
+        }
+        if first == fingerprint(keccak256(&message.payload), message.observedAtMs) {
+            known.insert(index, Screening::Published);
+        } else if context.head.rules().features.restarted_numbers {
+            restarted.push((index, message));
+        } else {
+            known.insert(index, Screening::Reused);
+        }
+    }
+
+    // Another message was the first with the number, but this one may have followed it.
+    let (indexes, messages): (Vec<_>, Vec<_>) = restarted.into_iter().unzip();
+    for (index, is_published) in indexes.into_iter().zip(context.chain.are_published(&messages).await?) {
+        if is_published {
+            known.insert(index, Screening::Published);
+        }
+    }
+    Ok(known)
 }
 
 /// Adds a `MessagesSigned` or `MessageRejected` log to `outcomes`, or returns `false` for any other. Only this gateway's

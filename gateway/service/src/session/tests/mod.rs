@@ -6,7 +6,7 @@ use crate::{
     Gateway, GatewayConfig, NodeRpc, StatusBoard, chain::RegisteredThing, ownership::OwnedThing, rotation,
     transactions::GAS_MAX,
 };
-use alloy_primitives::{Address, Bytes, U64, keccak256};
+use alloy_primitives::{Address, B64, Bytes, U64, keccak256};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::{SolCall, SolValue};
 use async_trait::async_trait;
@@ -32,6 +32,8 @@ const EXPENSIVE: &str = "dear";
 
 /// The sequence number of a message that is on chain.
 const PUBLISHED: u64 = 1_000_000;
+/// The time of a second message with that number, which the device signed after a restart and which is on chain too.
+const REPUBLISHED_MS: u64 = 7;
 
 /// The seeds of the thing's current key, its next key and an attacker's key.
 const FIRST: u8 = 1;
@@ -52,6 +54,8 @@ struct ScriptedNode {
     is_rotated: AtomicBool,
     /// The timestamp of the latest block.
     time: AtomicU64,
+    /// Its protocol version.
+    version: AtomicU8,
 }
 
 #[async_trait]
@@ -74,7 +78,8 @@ impl NodeRpc for ScriptedNode {
             }
             "eth_getBlockByNumber" => {
                 let time = U64::from(self.time.load(Ordering::Relaxed));
-                json!({ "number": "0x3e8", "timestamp": time, "baseFeePerGas": "0x1" })
+                let nonce = B64::right_padding_from(&[0, self.version.load(Ordering::Relaxed) - 1]);
+                json!({ "number": "0x3e8", "timestamp": time, "baseFeePerGas": "0x1", "nonce": nonce })
             }
             "eth_getTransactionCount" => json!("0x0"),
             "pervade_getRequests" => json!({ "requests": [], "next": null }),
@@ -105,6 +110,9 @@ fn view(data: &[u8]) -> Option<Vec<u8>> {
     if let Ok(call) = IThings::fingerprintsOfCall::abi_decode(data) {
         let known = |sequence: &u64| if *sequence == PUBLISHED { fingerprint(keccak256("warm"), 1) } else { 0 };
         return Some(IThings::fingerprintsOfCall::abi_encode_returns(&call.sequences.iter().map(known).collect()));
+    }
+    if let Ok(call) = IThings::arePublishedCall::abi_decode(data) {
+        return Some(Vec::from_iter(call.timesMs.iter().map(|time_ms| *time_ms == REPUBLISHED_MS)).abi_encode());
     }
     if let Ok(call) = IThings::instancesOfCall::abi_decode(data) {
         return Some(vec![IThings::Instance { fleet: B256::ZERO, values: Vec::new() }; call.things.len()].abi_encode());
@@ -146,6 +154,7 @@ impl SessionFixture {
             key,
             is_rotated: AtomicBool::new(false),
             time,
+            version: AtomicU8::new(4),
         });
         let gateway = Gateway::new(node.clone(), setup, signer(), Journal::in_memory(), StatusBoard::default());
         let mut session = Session::new(ServiceState::new(&gateway), Connection::open(&gateway).await.unwrap());
@@ -274,7 +283,16 @@ async fn status_names_a_barred_account_instead_of_its_lack_of_funds() {
 }
 
 #[tokio::test]
-async fn rejects_a_new_message_with_a_used_number_but_not_a_copy() {
+async fn sends_a_new_message_with_a_used_number_but_neither_a_copy_nor_a_forgery() {
+    for (time_ms, seed, sent) in [(1, FIRST, 0), (REPUBLISHED_MS, FIRST, 0), (2, ATTACKER, 0), (2, FIRST, 1)] {
+        let mut fixture = SessionFixture::new().await;
+        let message = fixture.signed_at(time_ms, PUBLISHED, seed, "warm");
+        assert_eq!(fixture.receive(Tenant::Anyone, vec![message]).await, sent, "{time_ms} {seed}");
+    }
+}
+
+#[tokio::test]
+async fn version_3_rejects_a_new_message_with_a_used_number_but_not_a_copy() {
     let copy = (1, FIRST, "warm");
     let forgery = (2, ATTACKER, "cold");
     let other_payload = (1, FIRST, "cold");
@@ -284,6 +302,8 @@ async fn rejects_a_new_message_with_a_used_number_but_not_a_copy() {
         [([copy, forgery], 0), ([forgery, other_payload], 1), ([other_time, copy], 1), ([other_time, other_payload], 2)]
     {
         let mut fixture = SessionFixture::new().await;
+        fixture.node.version.store(3, Ordering::Relaxed);
+        fixture.session.context.head = fixture.session.context.chain.head().await.unwrap();
         for (time_ms, seed, payload) in messages {
             let message = fixture.signed_at(time_ms, PUBLISHED, seed, payload);
             assert_eq!(fixture.receive(Tenant::Anyone, vec![message]).await, 0);

@@ -26,6 +26,7 @@ mod request_state_machine;
 mod requests;
 mod response_binding;
 mod responses;
+mod restarts;
 mod services;
 mod transfers;
 mod triggers;
@@ -34,7 +35,7 @@ use alloy_primitives::{Address, B256, Bytes, Signature, U256, keccak256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
-use pervade_chainspec::{PervadeConfig, params::THINGS_ADDRESS};
+use pervade_chainspec::{PervadeConfig, ProtocolVersion, params::THINGS_ADDRESS};
 use pervade_contracts::{
     DeviceMessage,
     IThings::{self, Comparison, TriggerKind},
@@ -149,6 +150,14 @@ pub(super) fn harness() -> Harness {
         &[OWNER, OTHER, RELAYER],
         &[(CONTRACT, &code), (OTHER_CONTRACT, &code)],
     )
+}
+
+/// Continues a chain under the rules of another version, with the same state and block.
+pub(super) fn switch_version(harness: &mut Harness, protocol_version: ProtocolVersion) {
+    let mut next = Harness::with_code(PervadeConfig { protocol_version, ..(*harness.chain).clone() }, &[], &[]);
+    std::mem::swap(&mut next.evm.ctx.journaled_state, &mut harness.evm.ctx.journaled_state);
+    next.evm.ctx.block = harness.evm.ctx.block.clone();
+    *harness = next;
 }
 
 pub(super) fn send<C: SolCall>(harness: &mut Harness, from: Address, call: &C) -> Result<C::Return, Failure> {

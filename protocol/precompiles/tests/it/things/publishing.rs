@@ -52,8 +52,9 @@ fn rejects_replay_from_any_relayer() {
 }
 
 #[test]
-fn tells_every_message_of_a_restarted_device_from_copies() {
+fn version_3_tells_every_message_of_a_restarted_device_from_copies() {
     let mut harness = harness();
+    super::switch_version(&mut harness, pervade_chainspec::ProtocolVersion::V3);
     let device = Device::new(7);
     device.register(&mut harness);
     // One device has no clock, and the other reports the same value every minute. Their numbers fill 16 words each.
@@ -136,7 +137,7 @@ fn batch_continues_after_rejected_messages_and_returns_codes() {
     assert_eq!(harness.logs.len(), 8, "one log for each message, and MessagesSigned");
     let too_many = vec![device.message(1, 1, NOW_MS, b""); Rules::LATEST.limits.batch_messages_max + 1];
     revert_of(&mut harness, RELAYER, &IThings::publishBatchCall { messages: too_many });
-    let largest = vec![device.message(1, 1, NOW_MS, b""); Rules::LATEST.limits.batch_messages_max];
+    let largest = vec![device.message(1, 1, NOW_MS, b"a"); Rules::LATEST.limits.batch_messages_max];
     let codes = send(&mut harness, RELAYER, &IThings::publishBatchCall { messages: largest }).unwrap();
     assert_eq!(codes, vec![2; Rules::LATEST.limits.batch_messages_max]);
 }

@@ -120,7 +120,7 @@ impl MockChain {
         };
         assert!(batch.messages.len() <= self.batch_max);
         let mut logs = Vec::new();
-        for message in batch.messages {
+        for (message, index) in batch.messages.into_iter().zip(0..) {
             let code = if let Some(code) = self.rejects.get(&message.sequence) {
                 *code
             } else if self.arrived.contains(&message.sequence) {
@@ -132,6 +132,7 @@ impl MockChain {
             let event = IThings::MessageRejected {
                 thing: message.thing,
                 sequence: message.sequence,
+                index,
                 code,
                 ..Default::default()
             };
