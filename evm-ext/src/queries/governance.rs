@@ -12,8 +12,8 @@ use pervade_chainspec::{
 use pervade_precompiles::{
     Frame, PrecompileError,
     governance::{
-        expelled_member_nodes, fork_time, gateways_at, invitation_of, member_nodes, member_of, permissions_at, set_at,
-        settings_at, vote_of,
+        expelled_member_nodes, fork_time, gateways_at, invitation_of, is_expelled_gateway, member_nodes, member_of,
+        permissions_at, set_at, settings_at, vote_of,
     },
 };
 use pervade_storage::{StateReader, StorageError, Transaction};
@@ -61,6 +61,21 @@ pub fn transaction_gas_limit(spec: &ChainSpec, state: impl StateReader, number: 
 /// Returns an error if the state cannot be read.
 pub fn gateways(spec: &ChainSpec, state: impl StateReader, number: u64) -> Result<Vec<Address>, StorageError> {
     Ok(query(spec, &mut BlockState::new(state), number, gateways_at)?.unwrap_or_default())
+}
+
+/// Returns whether a gateway does not count, or soon will not, because a vote up to block `number` has expelled its
+/// member.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn is_gateway_expelled(
+    spec: &ChainSpec,
+    state: impl StateReader,
+    gateway: Address,
+    number: u64,
+) -> Result<bool, StorageError> {
+    let is_expelled = |frame: &mut Frame<'_>, _| is_expelled_gateway(frame, gateway, u64::MAX);
+    Ok(query(spec, &mut BlockState::new(state), number, is_expelled)?.unwrap_or_default())
 }
 
 /// Returns the nodes of all members that are not expelled.

@@ -79,6 +79,8 @@ enum RelayError {
     Unacceptable,
     #[error("the message is not signed by one of the gateways of its request or stream")]
     Forged,
+    #[error("the gateway's member is expelled")]
+    Expelled,
     #[error("the gateways of this member send too many messages for the owner's member")]
     OverBudget,
     #[error("failed to read the state")]
@@ -232,6 +234,12 @@ impl Relay {
                 validator.response(&response, request.ok_or(RelayError::NotOpen)?)?
             }
         };
+        // The other gateways would build proofs on a signature that the chain does not count.
+        let view = self.storage.latest_view();
+        let is_expelled = governance::is_gateway_expelled(&self.spec, &view, verified.sender, view.number());
+        if is_expelled.map_err(|_| RelayError::StateUnavailable)? {
+            return Err(RelayError::Expelled);
+        }
         let member_of = |account| self.member_of(account).map_err(|_| RelayError::StateUnavailable);
         let members = Members { owner: member_of(verified.owner)?, sender: member_of(verified.sender)? };
         let signer = verified.sender;

@@ -7,5 +7,7 @@ parameters! {
         owed_firings: bool,
         /// A device may restart its sequence numbers. Only a message with the same number, time and payload is a replay.
         restarted_numbers: bool,
+        /// The gateways of an expelled member leave the chain's gateways, and their signatures do not count.
+        expelled_gateways: bool,
     }
 }

@@ -90,6 +90,15 @@ pub(crate) fn unexpelled_member(frame: &mut Frame<'_>, address: Address) -> Resu
     Ok(members::standing_at(frame, id, number)?.filter(|standing| !standing.is_expelled).map(|_| id))
 }
 
+/// Returns whether a gateway has ceased to count in block `number`, because its member is expelled.
+pub fn is_expelled_gateway(frame: &mut Frame<'_>, gateway: Address, number: u64) -> Result<bool> {
+    if !frame.rules().features.expelled_gateways || frame.load(GOVERNANCE_ADDRESS, HAS_RESTRICTIONS)?.is_zero() {
+        return Ok(false);
+    }
+    let Some(id) = member_of(frame, gateway)? else { return Ok(false) };
+    Ok(members::standing_at(frame, id, number)?.is_some_and(|standing| standing.is_expelled))
+}
+
 /// Returns the member that an account acts for, unless the account is revoked or the member expelled.
 ///
 /// A contract acts only for the member whose admin it is. Anyone may be able to call its other contracts.

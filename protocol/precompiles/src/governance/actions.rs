@@ -243,6 +243,17 @@ fn is_gateway_at(frame: &mut Frame<'_>, account: Address, number: u64) -> Result
 /// Returns the chain's gateways in a block, in the order in which they were added.
 pub fn gateways_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<Address>, PrecompileError> {
     let mut gateways = Vec::new();
+    for account in voted_gateways_at(frame, number)? {
+        if !super::is_expelled_gateway(frame, account, number)? {
+            gateways.push(account);
+        }
+    }
+    Ok(gateways)
+}
+
+/// Like [`gateways_at`], but with those of expelled members, which return if the member is reinstated.
+fn voted_gateways_at(frame: &mut Frame<'_>, number: u64) -> Result<Vec<Address>, PrecompileError> {
+    let mut gateways = Vec::new();
     for account in gateway_list(frame)? {
         if is_gateway_at(frame, account, number)? {
             gateways.push(account);
@@ -256,7 +267,7 @@ fn check_gateway(frame: &mut Frame<'_>, account: Address, enabled: bool) -> Resu
         return Ok(Err(reason));
     }
     // Include the changes that are enacted but not yet in effect.
-    let gateways = gateways_at(frame, u64::MAX)?;
+    let gateways = voted_gateways_at(frame, u64::MAX)?;
     Ok(match (enabled, gateways.contains(&account)) {
         (true, true) => Err(invalid(ProposalFault::AlreadyGateway).with_diagnostic(account)),
         (false, false) => Err(invalid(ProposalFault::NotGateway).with_diagnostic(account)),

@@ -48,7 +48,7 @@ mod timeline;
 mod upgrades;
 mod validators;
 
-pub use accounts::{acting_member, is_attributed, member_of, permissions_at, record_creation};
+pub use accounts::{acting_member, is_attributed, is_expelled_gateway, member_of, permissions_at, record_creation};
 pub(crate) use accounts::{quota_key, unexpelled_member};
 pub use actions::{fork_time, gateways_at};
 pub(crate) use members::check_member;

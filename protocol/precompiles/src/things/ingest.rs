@@ -22,7 +22,7 @@ use super::{
     meter_records,
     recorder::{Checked, Content, MessageIndex, NotAccepted, Recorder, RejectionCode, cached},
     refunds::{Refunds, calldata_gas},
-    signatures::{digest_in, signer},
+    signatures::{digest_in, gateway_counts, signer},
     triggers::Inbox,
 };
 use crate::{
@@ -180,6 +180,11 @@ fn stream_id(frame: &mut Frame<'_>, stream: &Stream) -> Result<B256> {
 fn charge_dry_run(frame: &mut Frame<'_>, stream: &Stream) -> Result<()> {
     let others = if stream.is_quorum { stream.gateways.len().saturating_sub(1) } else { 0 };
     frame.charge(frame.rules().gas.confirmation.saturating_mul(others as u64))?;
+    if others > 0 {
+        for gateway in &stream.gateways {
+            gateway_counts(frame, *gateway)?;
+        }
+    }
     frame.charge(frame.rules().gas.digest.saturating_add(frame.rules().gas.refund_payment))
 }
 
@@ -193,7 +198,10 @@ fn check_quorum(frame: &mut Frame<'_>, stream: &Stream, hash: B256, confirmation
     let mut gateways = BTreeSet::from([frame.call().caller]);
     for signature in signatures {
         let gateway = signer(frame, digest, signature)?.filter(|signer| stream.gateways.contains(signer));
-        gateways.insert(gateway.ok_or_else(|| invalid(BatchFault::ForeignConfirmation))?);
+        let gateway = gateway.ok_or_else(|| invalid(BatchFault::ForeignConfirmation))?;
+        if gateway_counts(frame, gateway)? {
+            gateways.insert(gateway);
+        }
     }
     if gateways.len() < stream.threshold() { Err(invalid(BatchFault::NoQuorum)) } else { Ok(()) }
 }

@@ -1,7 +1,7 @@
 //! Verifies the signatures of devices and gateways.
 use super::{IThings, Result, custom};
 use crate::{
-    Frame,
+    Frame, governance,
     meter::{GasMeter, verified},
 };
 use alloy_primitives::{Address, B256};
@@ -46,4 +46,12 @@ pub(crate) fn signer(frame: &mut Frame<'_>, digest: B256, signature: &[u8]) -> R
         return Ok(None);
     }
     Ok(signature.recover_address_from_prehash(&digest).ok())
+}
+
+/// Returns whether the signature of an assigned gateway counts.
+///
+/// An expelled member's gateway is like one that is offline, and still raises the threshold. Otherwise an expulsion would
+/// let the other party's gateway make up a quorum on its own.
+pub(super) fn gateway_counts(frame: &mut Frame<'_>, gateway: Address) -> Result<bool> {
+    Ok(!governance::is_expelled_gateway(frame, gateway, frame.call().block_number)?)
 }

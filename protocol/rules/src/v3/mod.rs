@@ -32,6 +32,7 @@ pub(crate) const RULES: Rules = Rules {
     features: Features {
         owed_firings: false,
         restarted_numbers: false,
+        expelled_gateways: false,
     },
     limits: Limits {
         page_entries_max: 256,

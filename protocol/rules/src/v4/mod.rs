@@ -13,6 +13,7 @@ pub(crate) const RULES: Rules = Rules {
     features: Features {
         owed_firings: true,
         restarted_numbers: true,
+        expelled_gateways: true,
     },
     ..v3::RULES
 };

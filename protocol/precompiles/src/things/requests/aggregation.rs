@@ -11,7 +11,7 @@ use crate::{
         IThings::{self, Aggregation, ReportFault},
         Result, custom,
         observations::latest_ms,
-        signatures::{digest_in, signed_by, signer},
+        signatures::{digest_in, gateway_counts, signed_by, signer},
     },
 };
 use alloy_primitives::{Address, B256, I256, KECCAK256_EMPTY};
@@ -128,8 +128,10 @@ fn by_one_gateway(
 fn gateway_of(frame: &mut Frame<'_>, request: &BoundRequest<'_>, response: &SignedResponse) -> Result<Address> {
     let digest = digest_of(frame, request, response)?;
     let gateways = request.stored.gateways(frame)?;
-    let gateway = signer(frame, digest, &response.signature)?;
-    gateway.filter(|gateway| gateways.contains(gateway)).ok_or_else(invalid)
+    match signer(frame, digest, &response.signature)? {
+        Some(gateway) if gateways.contains(&gateway) && gateway_counts(frame, gateway)? => Ok(gateway),
+        _ => Err(invalid()),
+    }
 }
 
 /// Returns the responses by signer. A gateway may sign only one of them.

@@ -40,7 +40,7 @@ use super::{
     entry::Thing,
     queue::{self, ScheduledCall},
     quotas,
-    signatures::{digest_in, signer},
+    signatures::{digest_in, gateway_counts, signer},
     wheel,
 };
 use crate::{
@@ -122,8 +122,10 @@ pub(super) fn queue(frame: &mut Frame<'_>, call: IThings::queueCall) -> Result<I
     let signed = Custody { requestHash: request.binding(frame)?.requestHash };
     let digest = digest_in(frame, &signed)?;
     let gateways = request.gateways(frame)?;
-    let gateway = signer(frame, digest, &call.signature)?.filter(|gateway| gateways.contains(gateway));
-    let gateway = gateway.ok_or_else(|| custom(&IThings::InvalidProof {}))?;
+    let gateway = match signer(frame, digest, &call.signature)? {
+        Some(gateway) if gateways.contains(&gateway) && gateway_counts(frame, gateway)? => gateway,
+        _ => return Err(custom(&IThings::InvalidProof {})),
+    };
     let caller = frame.call().caller;
     // A gateway sends a command only if its own transaction has won, so a copy of its claim would block the command.
     if request.operation() != Operation::ReadProperty && caller != gateway {

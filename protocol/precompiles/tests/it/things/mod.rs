@@ -3,6 +3,7 @@ mod bundled_mappings;
 mod database_fetch;
 mod device_attestation;
 mod event_time;
+mod expelled_gateways;
 mod fleet_commands;
 mod fleets;
 mod gateway_attestation;
