@@ -10,10 +10,10 @@ use crate::{
 use coset::cbor::Value;
 
 /// Claim labels from the IANA CWT Claims registry.
-mod label {
-    pub(super) const EXPIRES: i64 = 4;
+pub(crate) mod label {
+    pub(crate) const EXPIRES: i64 = 4;
     pub(super) const NOT_BEFORE: i64 = 5;
-    pub(super) const ISSUED: i64 = 6;
+    pub(crate) const ISSUED: i64 = 6;
     pub(super) const NONCE: i64 = 10;
     pub(super) const UEID: i64 = 256;
     pub(super) const OEM_BOOT: i64 = 262;
@@ -23,8 +23,23 @@ mod label {
     pub(super) const MEASUREMENTS: i64 = 273;
     /// The software components of a PSA token (RFC 9783, 4.4.1).
     pub(super) const PSA_COMPONENTS: i64 = 2399;
+    /// The security lifecycle of a PSA token (RFC 9783, 4.3.1).
+    pub(super) const PSA_LIFECYCLE: i64 = 2395;
+
+    /// Returns the registered label of a claim that we read. `PSA_IOT_PROFILE_1` has private ones (RFC 9783, 4.6).
+    pub(super) const fn registered(label: i64) -> i64 {
+        match label {
+            -75_002 => PSA_LIFECYCLE,
+            -75_006 => PSA_COMPONENTS,
+            -75_008 => NONCE,
+            other => other,
+        }
+    }
 }
 
+/// The major lifecycle states in which a PSA root of trust can be believed: `SECURED` and `NON_PSA_ROT_DEBUG`. The major
+/// state is the upper byte of the claim (RFC 9783, 4.3.1).
+const PSA_TRUSTED_STATES: [u64; 2] = [0x30, 0x40];
 /// The key of the measurement value in a PSA software component (RFC 9783, 4.4.1).
 const PSA_MEASUREMENT: u64 = 2;
 /// The valid lengths of a UEID, in bytes (RFC 9711, 4.2.1).
@@ -84,8 +99,8 @@ impl Claims {
     /// claims do not apply to the enclosing entity.
     ///
     /// # Errors
-    /// Returns an error if the input is not a CBOR map with unique labels, a known claim is invalid, a limit is
-    /// exceeded, or the meter is exhausted.
+    /// Returns an error if the input is not a CBOR map with unique labels, a known claim is invalid, a PSA root of
+    /// trust is in a state in which it cannot be believed, a limit is exceeded, or the meter is exhausted.
     pub fn parse(encoded: &[u8], meter: &mut dyn Meter) -> Result<Self, AttestationError> {
         meter.spend(Work::Decode { bytes: encoded.len() })?;
         let Value::Map(map) = cbor::decode("claims set", encoded)? else { return Err(AttestationError::Claims) };
@@ -118,11 +133,21 @@ impl Claims {
     fn read(&mut self, label: i64, value: &Value, meter: &mut dyn Meter) -> Result<(), AttestationError> {
         let invalid = |reason| AttestationError::Claim { label, reason };
         let time = || cbor::unsigned(value).ok_or(invalid("expected an unsigned Unix timestamp in seconds"));
-        match label {
+        let reads_psa = meter.features().psa_claims;
+        match if reads_psa { label::registered(label) } else { label } {
             label::EXPIRES => self.expires_s = Some(time()?),
             label::NOT_BEFORE => self.not_before_s = Some(time()?),
             label::ISSUED => self.issued_s = Some(time()?),
-            label::NONCE => self.nonces = nonces(value)?,
+            label::NONCE => {
+                // A token can have the claim under both of its labels.
+                self.nonces.extend(nonces(value)?);
+                limit("nonces in a token", self.nonces.len(), TOKEN_NONCES_MAX)?;
+            }
+            label::PSA_LIFECYCLE if reads_psa && !is_trusted_lifecycle(value) => {
+                return Err(invalid(
+                    "the device is not provisioned, its root of trust is open to a debugger, or it is decommissioned",
+                ));
+            }
             label::DEBUG_STATUS => {
                 let status = cbor::unsigned(value).and_then(DebugStatus::from_number);
                 self.debug_status = Some(status.ok_or(invalid("expected a debug status from 0 to 4"))?);
@@ -176,6 +201,10 @@ fn nonces(value: &Value) -> Result<Vec<Vec<u8>>, AttestationError> {
         value.as_bytes().filter(|nonce| (NONCE_BYTES_MIN..=NONCE_BYTES_MAX).contains(&nonce.len())).cloned()
     };
     values.iter().map(nonce).collect::<Option<_>>().ok_or(invalid)
+}
+
+fn is_trusted_lifecycle(value: &Value) -> bool {
+    cbor::unsigned(value).is_some_and(|state| PSA_TRUSTED_STATES.contains(&(state >> 8)))
 }
 
 fn psa_measurement(component: &Value) -> Option<Vec<u8>> {

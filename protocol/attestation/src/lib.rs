@@ -78,7 +78,7 @@ pub use dag_pb::{DagPbLink, DagPbNode, UnixFsKind};
 pub use error::AttestationError;
 pub use file::{read_file, verify_file};
 pub use key::{KeyType, PublicKey};
-pub use pervade_rules::AttestationLimits;
+pub use pervade_rules::{AttestationLimits, Features};
 pub use policy::{DebugPolicy, Policy};
 pub use signature::Algorithm;
 pub use signers::{verify_quorum, verify_signed};

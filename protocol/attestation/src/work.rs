@@ -1,7 +1,7 @@
 //! Metering: callers are charged for each operation before it is performed.
 use crate::{KeyType, SignatureCache};
 use aws_lc_rs::digest;
-use pervade_rules::{AttestationLimits, Rules};
+use pervade_rules::{AttestationLimits, Features, Rules};
 
 /// An operation that is about to be performed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +33,11 @@ pub trait Meter {
     /// Returns the limits of the protocol version under which the work is done. The default is the newest version.
     fn limits(&self) -> &'static AttestationLimits {
         &Rules::LATEST.attestation
+    }
+
+    /// Returns the features of that version.
+    fn features(&self) -> &'static Features {
+        &Rules::LATEST.features
     }
 
     /// Returns the cache in which signatures are looked up once they are paid for. The default is none.

@@ -1,6 +1,8 @@
 //! [`GasMeter`]: charges gas for the verification work of `pervade-attestation`.
 use super::{Frame, PrecompileError, prices};
-use pervade_attestation::{AttestationError, AttestationLimits, Exhausted, KeyType, Meter, SignatureCache, Work};
+use pervade_attestation::{
+    AttestationError, AttestationLimits, Exhausted, Features, KeyType, Meter, SignatureCache, Work,
+};
 use pervade_contracts::GasPrices;
 
 /// A meter that charges work to a frame.
@@ -14,6 +16,10 @@ impl Meter for GasMeter<'_, '_> {
 
     fn limits(&self) -> &'static AttestationLimits {
         &self.0.rules().attestation
+    }
+
+    fn features(&self) -> &'static Features {
+        &self.0.rules().features
     }
 
     fn cache(&self) -> Option<&dyn SignatureCache> {

@@ -1,6 +1,6 @@
 //! Tests with third-party PSA tokens from RFC 9783 and from Veraison.
 use super::{encode, map};
-use crate::{AttestationError, CountingMeter, Policy};
+use crate::{AttestationError, Claims, CountingMeter, Policy, limits::TOKEN_NONCES_MAX};
 use alloy_primitives::hex;
 use coset::cbor::Value;
 
@@ -112,4 +112,33 @@ fn detects_bit_flips() {
             assert!(policy.verify(&flipped, &case.nonce, 1_700_000_000, &mut CountingMeter::default()).is_err());
         }
     }
+}
+
+fn parse(claims: &[(i64, Value)]) -> Result<Claims, AttestationError> {
+    Claims::parse(&map(claims), &mut CountingMeter::default())
+}
+
+#[test]
+fn believes_only_the_two_lifecycle_states_that_the_rfc_trusts() {
+    for label in [2395, -75_002] {
+        for state in (0..0x1_4000).step_by(0x100).flat_map(|major| [major, major + 0xff]) {
+            let is_trusted = matches!(state, 0x3000..=0x30ff | 0x4000..=0x40ff);
+            assert_eq!(parse(&[(label, Value::from(state))]).is_ok(), is_trusted, "{label}: {state:#x}");
+        }
+        assert!(parse(&[(label, Value::from("secured"))]).is_err());
+    }
+    assert!(parse(&[(2395, Value::from(0x3000)), (-75_002, Value::from(0x6000))]).is_err());
+}
+
+#[test]
+fn reads_the_nonce_and_the_components_of_the_first_profile() {
+    let nonce = Value::Bytes(vec![1; 32]);
+    let component = Value::Map(vec![(Value::from(2), Value::Bytes(vec![3; 32]))]);
+    let claims = parse(&[(-75_008, nonce.clone()), (-75_006, Value::Array(vec![component]))]).unwrap();
+    assert_eq!(claims.nonces, [[1; 32]]);
+    assert_eq!(claims.measurements, [[3; 32]]);
+
+    let with = |others| parse(&[(-75_008, nonce.clone()), (10, Value::Array(vec![nonce.clone(); others]))]);
+    assert!(with(TOKEN_NONCES_MAX - 1).is_ok());
+    assert!(matches!(with(TOKEN_NONCES_MAX), Err(AttestationError::Limit { .. })));
 }

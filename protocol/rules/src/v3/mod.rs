@@ -33,6 +33,7 @@ pub(crate) const RULES: Rules = Rules {
         owed_firings: false,
         restarted_numbers: false,
         expelled_gateways: false,
+        psa_claims: false,
     },
     limits: Limits {
         page_entries_max: 256,

@@ -4,10 +4,11 @@ use super::{
     database_fetch::Provider,
     harness,
     requests::{device_response, invalid_proof, read, report_signed, status, submit},
-    send,
+    send, switch_version,
 };
 use alloy_primitives::{U256, hex};
 use ed25519_dalek::Signer as _;
+use pervade_chainspec::ProtocolVersion;
 use pervade_contracts::{
     IThings::{self, Aggregation, Status},
     Register, Rules, SignedResponse, digest,
@@ -77,5 +78,35 @@ fn token_may_be_as_long_as_any_signature() {
         let signed = SignedResponse { signature: key.sign(&claims).into(), ..base.fields.clone() };
         assert_eq!(signed.signature.len(), bytes);
         assert_eq!(report_signed(&mut harness, id, 0, b"on", vec![signed]), expected);
+    }
+}
+
+#[test]
+fn psa_device_must_be_in_a_trusted_state_and_may_use_the_first_profile() {
+    // The labels of the nonce and of the lifecycle: 10 and 2395, or -75008 and -75002.
+    let current = (&hex!("0a")[..], &hex!("19095b")[..]);
+    let first = (&hex!("3a000124ff")[..], &hex!("3a000124f9")[..]);
+    let secured = 0x3000u16;
+    let open_to_a_debugger = 0x5000;
+    for ((nonce_label, state_label), state, expected) in [
+        (current, secured, [true, true]),
+        (current, open_to_a_debugger, [true, false]),
+        (first, secured, [false, true]),
+        (first, open_to_a_debugger, [false, false]),
+    ] {
+        let accepted = [ProtocolVersion::V3, ProtocolVersion::V4].map(|version| {
+            let mut harness = harness();
+            switch_version(&mut harness, version);
+            let key = Provider::new(3);
+            let device = registered(&mut harness, &key);
+            let id = submit(&mut harness, read(&device, Aggregation::Attested)).unwrap();
+            let base = device_response(&device.signer, id, 0, b"on");
+            let nonce = base.digest(harness.request_hash(id));
+            let claims =
+                [&[0xa2][..], nonce_label, &hex!("5820"), nonce.as_slice(), state_label, &[0x19], &state.to_be_bytes()];
+            let response = SignedResponse { signature: key.sign(&claims.concat()).into(), ..base.fields };
+            report_signed(&mut harness, id, 0, b"on", vec![response]).is_ok()
+        });
+        assert_eq!(accepted, expected, "{state:#x}");
     }
 }
