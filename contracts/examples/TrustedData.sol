@@ -18,6 +18,8 @@ contract TrustedData is FileClient, DatabaseClient {
     bytes32 public immutable thing;
     bytes32 public immutable provider;
     uint16 public failure;
+    /// @notice The request that has fetched `data`.
+    uint240 public latestRequest;
     /// @dev The database key under which the result of each file request is stored.
     mapping(uint256 requestId => bytes32 key) private _files;
 
@@ -54,6 +56,9 @@ contract TrustedData is FileClient, DatabaseClient {
 
     function _onResult(uint256 requestId, bytes calldata result) internal override {
         if (_isFileRequest(requestId)) return super._onResult(requestId, result);
+        // The result of an earlier request can arrive later.
+        if (requestId < latestRequest) return;
+        latestRequest = uint240(requestId);
         _put(RESPONSES, "latest", result);
         failure = 0;
     }

@@ -1,7 +1,7 @@
 //! Parses and verifies COSE_Sign1 and COSE_Sign messages (RFC 9052, 4).
 use crate::{
-    Algorithm, AttestationError, Meter, PublicKey, Work, cbor, error::limit, headers::Headers, limits::SIGNATURES_MAX,
-    signature::Signature,
+    Algorithm, AttestationError, Meter, PublicKey, SignedPayload, Work, cbor, error::limit, headers::Headers,
+    limits::SIGNATURES_MAX, signature::Signature,
 };
 use coset::cbor::Value;
 
@@ -52,9 +52,9 @@ impl Sign1 {
         &self.payload
     }
 
-    /// Consumes the message and returns its payload.
-    pub(crate) fn into_payload(self) -> Vec<u8> {
-        self.payload
+    /// Consumes the message and returns its payload, with the times in its protected header.
+    pub(crate) fn into_payload(self) -> SignedPayload {
+        SignedPayload { validity: self.signature.validity(), bytes: self.payload }
     }
 
     /// Returns the signature algorithm.

@@ -1,5 +1,5 @@
 //! Parses the protected and unprotected headers of a COSE message or signature (RFC 9052, 3).
-use crate::{AttestationError, cbor};
+use crate::{AttestationError, Validity, cbor, claims::label};
 use coset::{
     AsCborValue, Header, ProtectedHeader, RegisteredLabelWithPrivate,
     cbor::Value,
@@ -15,6 +15,8 @@ const DECODED_LABELS: std::ops::RangeInclusive<u64> = 1..=6;
 
 /// The label of the key ID.
 const KEY_ID: u64 = 4;
+/// The label of the CWT claims (RFC 9597, 2).
+const CWT_CLAIMS: i64 = 15;
 
 /// The validated headers of one COSE layer. Labels are unique and every critical label is understood.
 #[derive(Debug, Clone, PartialEq)]
@@ -23,6 +25,7 @@ pub(crate) struct Headers {
     encoded: Vec<u8>,
     algorithm: Option<RegisteredLabelWithPrivate<iana::Algorithm>>,
     key_id: Vec<u8>,
+    validity: Validity,
 }
 
 impl Headers {
@@ -52,11 +55,12 @@ impl Headers {
         }
         // An empty protected map is signed as a zero-length string, however it was encoded (RFC 9052, 4.4).
         let encoded = if inside.is_empty() { Vec::new() } else { encoded };
+        let validity = validity(&inside);
         let inside = header(inside)?;
         let outside = header(unprotected)?;
         check_critical(&inside, &outside)?;
         let key_id = if inside.key_id.is_empty() { outside.key_id } else { inside.key_id };
-        Ok(Self { encoded, algorithm: inside.alg, key_id })
+        Ok(Self { encoded, algorithm: inside.alg, key_id, validity })
     }
 
     /// Returns the protected header as it is signed.
@@ -73,6 +77,21 @@ impl Headers {
     pub(crate) fn key_id(&self) -> &[u8] {
         &self.key_id
     }
+
+    /// Returns the times in the protected header.
+    pub(crate) fn validity(&self) -> Validity {
+        self.validity
+    }
+}
+
+/// Reads the times among a protected header's CWT claims. A malformed one counts as missing, like any unknown parameter.
+fn validity(protected: &[(Value, Value)]) -> Validity {
+    fn entry(map: &[(Value, Value)], label: i64) -> Option<&Value> {
+        map.iter().find(|(key, _)| *key == Value::from(label)).map(|(_, value)| value)
+    }
+    let Some(claims) = entry(protected, CWT_CLAIMS).and_then(Value::as_map) else { return Validity::default() };
+    let time = |label| entry(claims, label).and_then(cbor::unsigned);
+    Validity { issued_s: time(label::ISSUED), expires_s: time(label::EXPIRES) }
 }
 
 fn check_critical(inside: &Header, outside: &Header) -> Result<(), AttestationError> {

@@ -81,5 +81,5 @@ pub use key::{KeyType, PublicKey};
 pub use pervade_rules::{AttestationLimits, Features};
 pub use policy::{DebugPolicy, Policy};
 pub use signature::Algorithm;
-pub use signers::{verify_quorum, verify_signed};
+pub use signers::{SignedPayload, Validity, verify_quorum, verify_signed};
 pub use work::{CountingMeter, Exhausted, Meter, Work};

@@ -1,5 +1,5 @@
 //! A single COSE signature and the supported algorithms.
-use crate::{AttestationError, KeyType, Meter, PublicKey, headers::Headers};
+use crate::{AttestationError, KeyType, Meter, PublicKey, Validity, headers::Headers};
 use coset::{
     RegisteredLabelWithPrivate, SignatureContext,
     iana::{self, EnumI64},
@@ -67,6 +67,10 @@ impl Signature {
 
     pub(crate) fn key_id(&self) -> &[u8] {
         self.headers.key_id()
+    }
+
+    pub(crate) fn validity(&self) -> Validity {
+        self.headers.validity()
     }
 
     /// Returns whether `key` is a candidate for this signature: the key types match, and so do the key IDs if both are

@@ -2,11 +2,41 @@
 use crate::{AttestationError, Meter, PublicKey, Sign1, Work, cbor, error::limit};
 use coset::cbor::Value;
 
+/// A payload whose signatures have been verified.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SignedPayload {
+    /// The payload, exactly as it was signed.
+    pub bytes: Vec<u8>,
+    /// The earliest times that its signers state. A time is missing unless all of them state one.
+    pub validity: Validity,
+}
+
+/// The times among the CWT claims of a protected header (RFC 9597), in Unix seconds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Validity {
+    /// The claim `iat`.
+    pub issued_s: Option<u64>,
+    /// The claim `exp`.
+    pub expires_s: Option<u64>,
+}
+
+impl Validity {
+    /// Returns the times on which two signers agree, so that neither can extend the life of a payload on its own.
+    fn meet(self, other: Self) -> Self {
+        // `None` is less than any time.
+        Self { issued_s: self.issued_s.min(other.issued_s), expires_s: self.expires_s.min(other.expires_s) }
+    }
+}
+
 /// Verifies that one of `keys` signed a COSE_Sign1 message and returns its payload.
 ///
 /// # Errors
 /// Returns an error if [`Sign1::parse`] rejects the message, none of the keys signed it, or the meter is exhausted.
-pub fn verify_signed(keys: &[PublicKey], message: &[u8], meter: &mut dyn Meter) -> Result<Vec<u8>, AttestationError> {
+pub fn verify_signed(
+    keys: &[PublicKey],
+    message: &[u8],
+    meter: &mut dyn Meter,
+) -> Result<SignedPayload, AttestationError> {
     let message = Sign1::parse(message, meter)?;
     signer_index(keys, &message, meter)?;
     Ok(message.into_payload())
@@ -20,7 +50,11 @@ pub fn verify_signed(keys: &[PublicKey], message: &[u8], meter: &mut dyn Meter) 
 /// # Errors
 /// Returns the same errors as [`verify_signed`]. Returns [`AttestationError::Message`] if the input is not an array,
 /// the payloads differ, or a key signed twice, and [`AttestationError::Signature`] if too few keys signed.
-pub fn verify_quorum(keys: &[PublicKey], messages: &[u8], meter: &mut dyn Meter) -> Result<Vec<u8>, AttestationError> {
+pub fn verify_quorum(
+    keys: &[PublicKey],
+    messages: &[u8],
+    meter: &mut dyn Meter,
+) -> Result<SignedPayload, AttestationError> {
     limit("bytes in a quorum proof", messages.len(), meter.limits().token_bytes_max)?;
     meter.spend(Work::Decode { bytes: messages.len() })?;
     let Value::Array(messages) = cbor::decode("quorum proof", messages)? else {
@@ -28,7 +62,7 @@ pub fn verify_quorum(keys: &[PublicKey], messages: &[u8], meter: &mut dyn Meter)
     };
     limit("messages in a quorum proof", messages.len(), keys.len())?;
     let mut signed = vec![false; keys.len()];
-    let mut payload: Option<Vec<u8>> = None;
+    let mut payload: Option<SignedPayload> = None;
     for message in messages {
         let message = match message {
             Value::Bytes(bytes) => Sign1::parse(&bytes, meter)?,
@@ -39,9 +73,10 @@ pub fn verify_quorum(keys: &[PublicKey], messages: &[u8], meter: &mut dyn Meter)
             Some(already) if !*already => *already = true,
             _ => return Err(AttestationError::Message { reason: "a key signed twice" }),
         }
-        match &payload {
-            None => payload = Some(message.into_payload()),
-            Some(first) if first.as_slice() == message.payload() => {}
+        let next = message.into_payload();
+        match &mut payload {
+            None => payload = Some(next),
+            Some(first) if first.bytes == next.bytes => first.validity = first.validity.meet(next.validity),
             Some(_) => return Err(AttestationError::Message { reason: "payloads differ" }),
         }
     }

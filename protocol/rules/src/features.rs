@@ -9,6 +9,8 @@ parameters! {
         restarted_numbers: bool,
         /// The gateways of an expelled member leave the chain's gateways, and their signatures do not count.
         expelled_gateways: bool,
+        /// A provider's signed payload is refused once it is old or has been superseded.
+        fresh_payloads: bool,
         /// A PSA token needs a trusted lifecycle state, and may have the labels of `PSA_IOT_PROFILE_1`.
         psa_claims: bool,
     }

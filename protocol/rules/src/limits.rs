@@ -101,6 +101,8 @@ parameters! {
         database_indexes_max: usize,
         /// The maximum number of keys of a provider. Verifying a response costs up to one signature check for each key.
         database_provider_keys_max: usize,
+        /// With `features.fresh_payloads`, the seconds for which a provider's payload is fresh unless it has an expiry.
+        database_payload_seconds_max: u64,
         /// The maximum size in bytes of a chunk that cannot be split. It is large enough for the largest value.
         database_chunk_bytes_max: usize,
         /// The maximum block period, in milliseconds (one minute). Clients do not wait longer than this for a receipt.

@@ -24,7 +24,7 @@ fn accepts_any_listed_key_and_detects_bit_flips() {
     let keys = keys(&signers);
     for signer in &signers {
         let message = signer.message(DATA).to_tagged_vec().unwrap();
-        assert_eq!(verify_signed(&keys, &message, &mut CountingMeter::default()).unwrap(), DATA);
+        assert_eq!(verify_signed(&keys, &message, &mut CountingMeter::default()).unwrap().bytes, DATA);
         for flipped in flips(&message) {
             // Unprotected headers are not signed, but this message has none, so every flip must fail.
             assert!(verify_signed(&keys, &flipped, &mut CountingMeter::default()).is_err());
@@ -45,7 +45,7 @@ fn quorum_needs_more_than_two_thirds_on_same_payload() {
         numbers.iter().map(|number| untagged(signers[*number].message(data))).collect()
     };
     let check = |messages: &[Vec<u8>]| verify_quorum(&keys, &quorum(messages), &mut CountingMeter::default());
-    assert_eq!(check(&signed_by(&[5, 0, 2, 1, 4], DATA)).unwrap(), DATA);
+    assert_eq!(check(&signed_by(&[5, 0, 2, 1, 4], DATA)).unwrap().bytes, DATA);
     assert_eq!(
         check(&signed_by(&[0, 1, 2, 3], DATA)),
         Err(AttestationError::Signature),
@@ -57,7 +57,7 @@ fn quorum_needs_more_than_two_thirds_on_same_payload() {
     assert!(check(&[]).is_err());
     // Messages may also be embedded directly instead of being wrapped in byte strings.
     let items: Vec<u8> = [&[0x85][..], &signed_by(&[0, 1, 2, 3, 4], DATA).concat()].concat();
-    assert_eq!(verify_quorum(&keys, &items, &mut CountingMeter::default()).unwrap(), DATA);
+    assert_eq!(verify_quorum(&keys, &items, &mut CountingMeter::default()).unwrap().bytes, DATA);
     assert!(
         verify_quorum(&keys, &signed_by(&[0], DATA)[0], &mut CountingMeter::default()).is_err(),
         "a single message is not an array of messages"

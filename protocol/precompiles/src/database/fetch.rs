@@ -20,7 +20,7 @@ use crate::{
 use IContractDatabase::{FetchFault, ProviderKind};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::{SolType, abi::AbiDecoderConfig, sol_data};
-use pervade_attestation::{ContentId, Policy, PublicKey, verify_file, verify_quorum, verify_signed};
+use pervade_attestation::{ContentId, Policy, PublicKey, SignedPayload, verify_file, verify_quorum, verify_signed};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IPrecompile::Limit, IThings};
 
@@ -58,11 +58,20 @@ fn request(frame: &mut Frame<'_>, arguments: IThings::Request, source: &RequestS
     things::fetch(frame, requester, value, arguments, source)
 }
 
+/// The data in a response that a provider has verified.
+#[derive(Debug)]
+pub(crate) enum ProvedData {
+    /// A payload, which may have been signed long before the request.
+    Payload(SignedPayload),
+    /// The claims of a token, whose nonce binds them to the request.
+    Claims(Vec<u8>),
+}
+
 /// Verifies a response against a provider and returns the data in it.
 ///
 /// # Errors
 /// Reverts with `InvalidAttestation` or `LimitExceeded` if the response does not verify.
-pub(crate) fn proved_data(frame: &mut Frame<'_>, provider: B256, nonce: B256, response: &[u8]) -> Result<Bytes> {
+pub(crate) fn proved_data(frame: &mut Frame<'_>, provider: B256, nonce: B256, response: &[u8]) -> Result<ProvedData> {
     let provider = providers::load_provider(frame, provider)?;
     let now_s = frame.call().block_timestamp;
     let key_count = u64::try_from(provider.keys.len()).unwrap_or(u64::MAX);
@@ -72,14 +81,14 @@ pub(crate) fn proved_data(frame: &mut Frame<'_>, provider: B256, nonce: B256, re
     let keys = keys.map_err(|error| verification_revert(error, &invalid))?;
     let mut meter = GasMeter(frame);
     let data = match provider.kind {
-        ProviderKind::Signed => verify_signed(&keys, response, &mut meter),
-        ProviderKind::Quorum => verify_quorum(&keys, response, &mut meter),
+        ProviderKind::Signed => verify_signed(&keys, response, &mut meter).map(ProvedData::Payload),
+        ProviderKind::Quorum => verify_quorum(&keys, response, &mut meter).map(ProvedData::Payload),
         ProviderKind::Attested => Policy::parse(&provider.policy, &mut meter)
             .and_then(|policy| policy.verify(response, nonce.as_slice(), now_s, &mut meter))
-            .map(|claims| claims.encoded),
+            .map(|claims| ProvedData::Claims(claims.encoded)),
         _ => return Err(PrecompileError::custom(&invalid)),
     };
-    data.map(Bytes::from).map_err(|error| verification_revert(error, &invalid))
+    data.map_err(|error| verification_revert(error, &invalid))
 }
 
 /// Verifies blocks against a content identifier and returns the requested bytes.

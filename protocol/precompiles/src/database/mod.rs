@@ -27,6 +27,7 @@
 //! [`ordered_set`] has a fixed number of levels. Reads need no permission, since the state of a chain is public.
 mod chunks;
 mod fetch;
+mod freshness;
 mod indexes;
 mod ordered_set;
 mod owners;
@@ -43,7 +44,8 @@ mod tests;
 mod units;
 mod values;
 
-pub(crate) use fetch::{content_data, proved_data};
+pub(crate) use fetch::{ProvedData, content_data, proved_data};
+pub(crate) use freshness::{Question, admit_payload};
 pub use queries::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage, SeriesQuery, entries, page};
 
 use crate::{

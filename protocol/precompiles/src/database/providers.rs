@@ -4,6 +4,7 @@
 //! Provider  +0 bits 0-159 owner, 160-167 kind, 168 exists
 //!           +1 bytes32 thing
 //!           +2 hash of the blob abi.encode(bytes[] keys, bytes policy)
+//!           +3, +4 the payloads that it has delivered (freshness.rs)
 //! ```
 use super::{IContractDatabase, PROVIDERS, Result, emit, limit_exceeded, load, proofs::verification_revert, store};
 use crate::{

@@ -33,6 +33,7 @@ pub(crate) const RULES: Rules = Rules {
         owed_firings: false,
         restarted_numbers: false,
         expelled_gateways: false,
+        fresh_payloads: false,
         psa_claims: false,
     },
     limits: Limits {
@@ -81,6 +82,7 @@ pub(crate) const RULES: Rules = Rules {
         database_columns_bytes_max: 1_024,
         database_indexes_max: 8,
         database_provider_keys_max: 16,
+        database_payload_seconds_max: 3_600,
         database_chunk_bytes_max: 24_640,
         block_period_ms_max: 60_000,
         empty_block_period_ms_max: 86_400_000,

@@ -14,6 +14,7 @@ pub(crate) const RULES: Rules = Rules {
         owed_firings: true,
         restarted_numbers: true,
         expelled_gateways: true,
+        fresh_payloads: true,
         psa_claims: true,
     },
     ..v3::RULES

@@ -56,6 +56,8 @@ use record::Callback;
 
 /// The failure code of a request whose deadline passed.
 pub(super) const TIMEOUT: u16 = 1;
+/// The failure code of a malformed response, and of a provider's stale payload.
+pub(super) const INVALID: u16 = 4;
 /// The failure code of a result that exceeds `maxResultBytes`.
 pub(super) const TOO_LARGE: u16 = 5;
 /// The failure code of a request whose gateways cannot reach a quorum.

@@ -7,7 +7,7 @@
 //!
 //! Gateways decode with [`READ_AT_SECONDS`] as the current time. The chain shifts such timestamps so that they are
 //! relative to the median of the gateways' observation times, and then applies the mapping's tolerances.
-use super::{MAPPING_FAILED, Request, TOO_LARGE, current_thing, source::RequestSource};
+use super::{INVALID, MAPPING_FAILED, Request, TOO_LARGE, current_thing, source::RequestSource};
 use crate::{
     Frame,
     semantics::{self, PayloadDecoder, Provenance},
@@ -47,9 +47,8 @@ pub(super) fn resolve(
     observed_at_ms: u64,
 ) -> Result<RequestOutcome> {
     let source = request.source(frame)?;
-    let payload = match &source {
-        RequestSource::Thing => result.clone(),
-        other => other.data(frame, request, result)?,
+    let Some(payload) = source.data(frame, request, result)? else {
+        return Ok(RequestOutcome::without_result(INVALID));
     };
 
     let mapping = request.mapping(frame)?;

@@ -7,11 +7,13 @@
 //! ```
 use super::{Request, fleet::DEVICE_COUNT};
 use crate::{
-    Frame, database,
+    Frame,
+    database::{self, ProvedData, Question},
     slots::Field,
     things::{Result, signatures::digest_in},
 };
 use alloy_primitives::{B256, Bytes, U256};
+use alloy_sol_types::SolValue;
 use pervade_contracts::Fetch;
 
 pub(super) const OFFSET: Field = Field::new(0, 64);
@@ -63,16 +65,32 @@ impl RequestSource {
         }
     }
 
-    /// Verifies the source's proof in a result, and returns the data that it contains.
-    pub(super) fn data(&self, frame: &mut Frame<'_>, request: &Request, result: &Bytes) -> Result<Bytes> {
+    /// Verifies the source's proof in a result, and returns the data that it contains. Returns `None` if a provider's
+    /// payload is genuine but stale.
+    pub(super) fn data(&self, frame: &mut Frame<'_>, request: &Request, result: &Bytes) -> Result<Option<Bytes>> {
         match self {
-            Self::Thing | Self::Devices(_) => Ok(result.clone()),
-            Self::Provider(provider) => {
-                let signed = Fetch { requestHash: request.binding(frame)?.requestHash };
-                let nonce = digest_in(frame, &signed)?;
-                database::proved_data(frame, *provider, nonce, result)
-            }
-            Self::Content(range) => database::content_data(frame, range, result),
+            Self::Thing | Self::Devices(_) => Ok(Some(result.clone())),
+            Self::Provider(provider) => provided_data(frame, *provider, request, result),
+            Self::Content(range) => database::content_data(frame, range, result).map(Some),
         }
     }
+}
+
+fn provided_data(frame: &mut Frame<'_>, provider: B256, request: &Request, result: &[u8]) -> Result<Option<Bytes>> {
+    let signed = Fetch { requestHash: request.binding(frame)?.requestHash };
+    let nonce = digest_in(frame, &signed)?;
+    let payload = match database::proved_data(frame, provider, nonce, result)? {
+        ProvedData::Claims(claims) => return Ok(Some(claims.into())),
+        ProvedData::Payload(payload) => payload,
+    };
+
+    if frame.rules().features.fresh_payloads {
+        let subject = (request.requester(), request.affordance(frame)?, request.input(frame)?).abi_encode_params();
+        let question =
+            Question { request: request.id, created: request.created(frame)?, subject: frame.keccak(&subject)? };
+        if !database::admit_payload(frame, provider, &payload, question)? {
+            return Ok(None);
+        }
+    }
+    Ok(Some(payload.bytes.into()))
 }

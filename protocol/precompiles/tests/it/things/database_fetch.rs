@@ -32,13 +32,18 @@ impl Provider {
         Self(ed25519_dalek::SigningKey::from_bytes(&[seed; 32]))
     }
 
-    fn cose_key(&self) -> Bytes {
+    pub(super) fn cose_key(&self) -> Bytes {
         [&hex!("a4010103272006215820")[..], self.0.verifying_key().as_bytes()].concat().into()
     }
 
     /// Signs a payload as a COSE_Sign1 message with EdDSA.
     pub(super) fn sign(&self, payload: &[u8]) -> Vec<u8> {
-        let protected = hex!("43a10127");
+        self.sign_with(&hex!("a10127"), payload)
+    }
+
+    /// Like [`Self::sign`], with this protected header.
+    pub(super) fn sign_with(&self, header: &[u8], payload: &[u8]) -> Vec<u8> {
+        let protected = byte_string(header);
         let to_sign = [&hex!("846a")[..], b"Signature1", &protected, &hex!("40"), &byte_string(payload)].concat();
         let signature = self.0.sign(&to_sign).to_bytes();
         [&hex!("d284")[..], &protected, &hex!("a0"), &byte_string(payload), &hex!("5840"), &signature].concat()
@@ -46,7 +51,7 @@ impl Provider {
 }
 
 /// Encodes a CBOR byte string of up to 65,535 bytes.
-fn byte_string(bytes: &[u8]) -> Vec<u8> {
+pub(super) fn byte_string(bytes: &[u8]) -> Vec<u8> {
     let length = bytes.len();
     let head = match length {
         0..24 => vec![0x40 + length as u8],
@@ -57,7 +62,7 @@ fn byte_string(bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Creates a device that [`FETCHER`] may read. Its gateway is also a gateway of the chain.
-fn prepared() -> (Harness, Device) {
+pub(super) fn prepared() -> (Harness, Device) {
     let public_key = hex!("0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798").into();
     let chain = PervadeConfig::new(vec![ValidatorConfig { account: OWNER, public_key, power: 1 }], 200_000_000);
     let code = forwarder(CONTRACT_DATABASE_ADDRESS, 0xf1);
@@ -80,18 +85,24 @@ fn prepared() -> (Harness, Device) {
     (harness, device)
 }
 
-fn set_provider(harness: &mut Harness, kind: ProviderKind, thing: B256, keys: Vec<Bytes>, policy: Bytes) -> B256 {
+pub(super) fn set_provider(
+    harness: &mut Harness,
+    kind: ProviderKind,
+    thing: B256,
+    keys: Vec<Bytes>,
+    policy: Bytes,
+) -> B256 {
     let call = IContractDatabase::setProviderCall { kind, thing, keys, policy };
     harness.send(OWNER, CONTRACT_DATABASE_ADDRESS, U256::ZERO, &call).unwrap()
 }
 
-fn fetch(harness: &mut Harness, provider: B256, params: IThings::Request) -> Result<U256, Failure> {
+pub(super) fn fetch(harness: &mut Harness, provider: B256, params: IThings::Request) -> Result<U256, Failure> {
     let call = IContractDatabase::fetchCall { provider, request: params };
     harness.send(OWNER, FETCHER, U256::from(5), &call)
 }
 
 /// Reports a result with the signature of the device's gateway.
-fn deliver(harness: &mut Harness, id: U256, result: &[u8]) -> Result<(), Failure> {
+pub(super) fn deliver(harness: &mut Harness, id: U256, result: &[u8]) -> Result<(), Failure> {
     report(harness, id, 0, result, vec![response(&gateway(0), id, 0, result)])
 }
 

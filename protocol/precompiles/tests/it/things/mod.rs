@@ -6,6 +6,7 @@ mod event_time;
 mod expelled_gateways;
 mod fleet_commands;
 mod fleets;
+mod fresh_payloads;
 mod gateway_attestation;
 mod holds;
 mod ingest;
