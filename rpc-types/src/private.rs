@@ -33,6 +33,9 @@ pub struct PrivateSubmission {
     pub sequence: U64,
     /// The encoded messages with their device IDs.
     pub messages: Bytes,
+    /// Whether the header's times are rounded outward to whole minutes.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub round_times: bool,
 }
 
 /// The result of `pervade_submitPrivateBatch`.

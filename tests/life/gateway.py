@@ -13,13 +13,15 @@ class Gateway:
         self.name = f"gateway-{self.metrics_port}"
         self.directory = site.scope.path / self.name
         self.key = site.supplier.new_account(self.directory, "gateway")
+        # The agreements' periods last only seconds, so the private meter cannot wait for the end of each minute.
+        (self.directory / "gateway.toml").write_text("[batch]\ndelay_ms = 1000\n")
         self.start()
 
     def start(self):
         site = self.site
         urls = ",".join(node.url() for node in site.supplier.nodes())
         line = (f"gateway --rpc {urls} {self.key} --journal-dir {self.name}/journal --metrics 127.0.0.1:{self.metrics_port} "
-                f"--allow mqtt://localhost:{site.broker_port} --tenants {site.owner.address}")
+                f"--config {self.name}/gateway.toml --allow mqtt://localhost:{site.broker_port} --tenants {site.owner.address}")
         self.process = Process(site.scope, self.name, [binary(), *line.split()])
 
     def stop(self):

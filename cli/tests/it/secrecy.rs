@@ -117,7 +117,7 @@ fn long_owner_on_a_founded_network_chooses_who_reads_and_a_reader_gets_the_readi
     let genesis: Value = fs::read_to_string(dir.join("genesis.json")).unwrap().parse().unwrap();
     let admin = &genesis["config"]["pervade"]["members"][0]["admin"];
     let rule = format!(
-        "[[allow]]\nscheme = 'mqtt'\nhost = '127.0.0.1'\nport = {}\npath = '/**'\ntenants = [{admin}]\n\
+        "[batch]\ndelay_ms = 1000\n[[allow]]\nscheme = 'mqtt'\nhost = '127.0.0.1'\nport = {}\npath = '/**'\ntenants = [{admin}]\n\
          operations = ['read', 'subscribe']\n[[alias]]\nhost = '127.0.0.1'\naddress = '127.0.0.1'\n",
         broker.port
     );

@@ -23,6 +23,12 @@ pub const BATCH_DELAY_MS: u64 = 100;
 pub const BATCH_DELAY_MS_MAX: u64 = 600_000;
 /// The default interval between the commitments of a private stream that has messages.
 pub const PRIVATE_COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+/// The number of messages from which a private batch hides their times among each other. A smaller one waits for the
+/// end of their minute, and shows only that.
+pub const PRIVATE_CROWD_MESSAGES: u64 = 32;
+/// The duration of a `Silence` trigger below which a private stream does not make its messages wait for a minute. The
+/// trigger counts from one commitment to the next, so the wait could pass for silence.
+pub const PRIVATE_SHORT_SILENCE: Duration = Duration::from_secs(600);
 /// The default time without a commitment after which a private stream gets a heartbeat.
 pub const PRIVATE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum of both intervals.

@@ -28,6 +28,8 @@ pub const PAGE_BYTES_MAX: usize = 8 << 20;
 
 /// The milliseconds in an hour.
 pub const HOUR_MS: u64 = private::HOUR_MS;
+/// The milliseconds of a minute, to which a header can round its times.
+pub const MINUTE_MS: u64 = 60_000;
 /// The milliseconds in a day, the unit of erasure.
 pub const DAY_MS: u64 = 24 * HOUR_MS;
 /// The maximum number of device keys that are enrolled at once, and so in one page. They fit into a JSON-RPC request.

@@ -1,6 +1,6 @@
 //! Event times, and the two rules that depend on them: who may read a message, and whether it is erased.
 use crate::{
-    Commitment, DAY_MS, Invalid, Tombstone,
+    Commitment, DAY_MS, Invalid, MINUTE_MS, Tombstone,
     codec::{Put, Reader},
     ranges::{Ranges, overlap},
 };
@@ -27,6 +27,14 @@ impl Span {
     #[must_use]
     pub fn join(self, other: Self) -> Self {
         Self { first_ms: self.first_ms.min(other.first_ms), last_ms: self.last_ms.max(other.last_ms) }
+    }
+
+    /// Rounds the span outward to whole minutes, which adds no day to it.
+    #[must_use]
+    pub const fn whole_minutes(self) -> Self {
+        let first_ms = self.first_ms / MINUTE_MS * MINUTE_MS;
+        let last_ms = (self.last_ms / MINUTE_MS * MINUTE_MS).saturating_add(MINUTE_MS - 1);
+        Self { first_ms, last_ms }
     }
 
     /// Returns whether `inner` is a valid span within this one.

@@ -431,8 +431,12 @@ impl PrivateStreams for PrivateService {
                 settle_staged(&mut head, &self.store, id, &stream)?;
             }
             let dates = MessageDates::of(&mut head.state, &messages)?;
-            let header =
-                self.store.stage(&definition, gateway, submission.sequence.to(), messages, |it| dates.date(it))?;
+            let date = |message: &Message| dates.date(message);
+            let header = if submission.round_times {
+                self.store.stage_rounded(&definition, gateway, place.sequence, messages, date)?
+            } else {
+                self.store.stage(&definition, gateway, place.sequence, messages, date)?
+            };
             self.admissions.lock().entry(id).or_default().last_exact = (count == DeviceCount::Exact).then_some(place);
             self.replicas.copy(siblings, self.settings.replicas, id, &header);
             let first_ms = U64::from(header.first_ms);

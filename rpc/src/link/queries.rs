@@ -10,7 +10,10 @@ use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, Rules};
-use pervade_evm_ext::things::{KeyRecord, key_of};
+use pervade_evm_ext::{
+    private::PrivateState,
+    things::{KeyRecord, key_of},
+};
 use pervade_history::{browse::things_of_gateway, things::registered_thing};
 use pervade_link::{BatchPage, Call, ThingKey, fingerprint};
 use pervade_storage::{LogFilter, Receipt, RecoveredBlock};
@@ -39,6 +42,7 @@ pub(super) fn run(api: &Api, interests: &Interests, call: &Call) -> Result<Json,
         }
         "link_changed" => json(&changed(api, interests, params(call)?)?),
         "link_keys" => json(&keys(api, interests, &params::<Vec<B256>>(call)?)?),
+        "link_hasShortSilence" => json(&has_short_silence(api, params(call)?)?),
         "link_batches" => json(&batches(api, interests, params(call)?)?),
         "link_receipt" => {
             let [hash]: [B256; 1] = params(call)?;
@@ -80,6 +84,16 @@ fn keys(api: &Api, interests: &Interests, things: &[B256]) -> Result<Vec<Option<
     let view = api.storage().latest_view();
     let convert = |KeyRecord { key_type, key, generation, fleet }| ThingKey { key_type, key, generation, fleet };
     things.iter().map(|thing| Ok(key_of(api.spec(), &view, view.number(), *thing)?.map(convert))).collect()
+}
+
+/// Returns whether a `Silence` trigger of a private stream has a duration below these seconds.
+fn has_short_silence(api: &Api, (stream, seconds): (B256, u64)) -> Result<bool, RpcError> {
+    let head = api.storage().head();
+    let view = api.storage().latest_view();
+    let triggers =
+        PrivateState::new(api.spec(), &view, view.number(), head.header().timestamp).open_triggers(stream)?;
+    let mut working = triggers.iter().filter(|trigger| trigger.is_active && trigger.is_authorized);
+    Ok(working.any(|it| it.config.kind == IThings::TriggerKind::Silence && it.config.duration < seconds))
 }
 
 /// Returns the first page of the gateway's batches in the blocks after `until`, up to `last`.

@@ -74,7 +74,7 @@ class SiteGateway(Gateway):
         site = self.site
         line = (
             f"gateway --rpc {self.node.url()} {self.key} --journal-dir data --metrics 127.0.0.1:{self.metrics_port} "
-            f"--allow mqtt://localhost:{site.broker_port} --tenants {site.owner.address}"
+            f"--config gateway.toml --allow mqtt://localhost:{site.broker_port} --tenants {site.owner.address}"
         )
         self.process = Process(site.scope, self.name, [binary(), *line.split()], cwd=self.directory)
 

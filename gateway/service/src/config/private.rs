@@ -38,6 +38,11 @@ impl PrivateSettings {
         self.delay_ms.map_or(PRIVATE_COMMIT_INTERVAL, Duration::from_millis)
     }
 
+    /// Returns whether the operator has asked for faster commitments than by default, which show when messages arrive.
+    pub(crate) fn prefers_speed(self) -> bool {
+        self.commit_interval() < PRIVATE_COMMIT_INTERVAL
+    }
+
     pub(crate) fn heartbeat_interval(self) -> Duration {
         Duration::from_secs(self.heartbeat_seconds)
     }

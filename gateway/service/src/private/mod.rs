@@ -11,7 +11,7 @@ mod task;
 pub(crate) use feed::{Duty, PrivateFeed, unwrap_envelope};
 
 use super::{
-    chain::Chain,
+    chain::{Chain, ChainHead},
     limits::PRIVATE_RECEIPT_EXPIRY,
     publisher::{Hold, PrivateSource},
     status::StatusBoard,
@@ -21,6 +21,7 @@ use crate::{GatewayError, config::PrivateSettings};
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use pervade_bindings::{Tenant, Tenants};
+use pervade_chainspec::{ProtocolVersion, params::DEV_CHAIN_ID};
 use pervade_journal::Journal;
 use pervade_private_store::Definition;
 use pervade_rpc_types::StreamStatus;
@@ -46,6 +47,17 @@ pub(super) struct Context {
     pub(super) status: StatusBoard,
     pub(super) settings: PrivateSettings,
     pub(super) looked_up: mpsc::Sender<(B256, Lookup)>,
+}
+
+impl Context {
+    /// Returns whether small batches hide when their messages arrive.
+    ///
+    /// A development network has nothing to hide. The node of a chain before version 4 may be unable to round times.
+    fn hides_times(&self, head: &ChainHead) -> bool {
+        self.chain.domain.chain_id != DEV_CHAIN_ID
+            && head.protocol_version() >= ProtocolVersion::V4.get()
+            && !self.settings.prefers_speed()
+    }
 }
 
 /// The state that a task shares with the service loop.
@@ -93,13 +105,14 @@ impl PrivateStreams {
     }
 
     /// Returns the streams for the next step of the publisher, which keeps them until [`Self::on_step`] lacks them.
-    pub(super) fn hand_over(&self) -> BTreeMap<B256, PrivateSource> {
+    pub(super) fn hand_over(&self, head: &ChainHead) -> BTreeMap<B256, PrivateSource> {
         let source = |(stream, running): (&B256, &RunningStream)| {
             let context = self.context.as_ref()?;
             let mut state = running.state.lock();
             let source = PrivateSource {
                 tenant: state.payer?,
-                has_messages: context.journal.private_backlog(*stream).is_some(),
+                messages: context.journal.private_backlog(*stream).map_or(0, |backlog| backlog.messages),
+                hides_times: context.hides_times(head),
                 delay_ms: context.settings.commit_interval().as_millis() as u64,
                 heartbeat_ms: context.settings.heartbeat_interval().as_millis() as u64,
             };

@@ -285,9 +285,35 @@ impl Store {
         messages: Vec<DeviceMessage>,
         date: impl FnMut(&Message) -> Span,
     ) -> Result<Header, Error> {
+        self.stage_with(definition, gateway, sequence, messages, date, |span| span)
+    }
+
+    /// Like [`Self::stage`], but the header shows only the minutes of the messages.
+    pub fn stage_rounded(
+        &self,
+        definition: &Definition,
+        gateway: Address,
+        sequence: u64,
+        messages: Vec<DeviceMessage>,
+        date: impl FnMut(&Message) -> Span,
+    ) -> Result<Header, Error> {
+        self.stage_with(definition, gateway, sequence, messages, date, Span::whole_minutes)
+    }
+
+    fn stage_with(
+        &self,
+        definition: &Definition,
+        gateway: Address,
+        sequence: u64,
+        messages: Vec<DeviceMessage>,
+        date: impl FnMut(&Message) -> Span,
+        widen: fn(Span) -> Span,
+    ) -> Result<Header, Error> {
         let digest = B256::new(Sha256::digest(encode_messages(&messages)).into());
         let keys = self.keys_of(definition, messages.iter().map(|next| next.device_id.as_str()))?;
         let (header, contents) = Contents::build(definition, keys, gateway, sequence, messages, date)?;
+        let Span { first_ms, last_ms } = widen(header.span());
+        let header = Header { first_ms, last_ms, ..header };
         self.stream_or_create(definition.stream())?.staging.insert(header, digest, &contents.encode())
     }
 

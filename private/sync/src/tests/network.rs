@@ -296,7 +296,7 @@ impl Network {
         let gateway = key(OWNER).address();
         let sequence = U64::from(node.service.head().unwrap().state.sequence(self.stream, gateway).unwrap() + 1);
         let messages = encode_messages(&readings.iter().zip(ages).map(message).collect::<Vec<_>>()).into();
-        PrivateSubmission { stream: self.stream, gateway, sequence, messages }
+        PrivateSubmission { stream: self.stream, gateway, sequence, messages, round_times: false }
     }
 
     /// Submits a batch to a node and commits it, without stepping the node.

@@ -5,7 +5,7 @@
 use crate::{limits::PRIVATE_BATCH_BYTES_MAX, publisher::store::Store};
 use alloy_primitives::B256;
 use pervade_journal::{JournalError, Table};
-use pervade_private_store::{BATCH_MESSAGES_MAX, DEVICE_MESSAGES_MAX, DeviceMessage, HOUR_MS};
+use pervade_private_store::{BATCH_MESSAGES_MAX, DEVICE_MESSAGES_MAX, DeviceMessage, HOUR_MS, MINUTE_MS};
 use prost::Message;
 use std::{cmp::Ordering, collections::HashMap, ops::ControlFlow};
 
@@ -106,8 +106,13 @@ pub(super) fn settle(
 }
 
 /// Returns the batch that has `position` uncommitted ones before it, and cuts it if it is new. Returns `None` if no
-/// message is left for it.
-pub(super) fn batch(store: &mut dyn Store, stream: B256, position: usize) -> Result<Option<Batch>, JournalError> {
+/// message is left for it. A new batch ends before the first message of `withheld_minute`.
+pub(super) fn batch(
+    store: &mut dyn Store,
+    stream: B256,
+    position: usize,
+    withheld_minute: Option<u64>,
+) -> Result<Option<Batch>, JournalError> {
     let Some(mut cuts) = load(store, stream)? else { return Ok(None) };
     let numbers = store.private_numbers(stream)?;
     let start = position.checked_sub(1).map_or(Some(&numbers.start), |previous| cuts.ends.get(previous));
@@ -115,9 +120,11 @@ pub(super) fn batch(store: &mut dyn Store, stream: B256, position: usize) -> Res
     let known_end = cuts.ends.get(position).copied();
     let mut limits = Limits::default();
     let mut messages = Vec::new();
+    let mut is_withheld = false;
     store.read_private(stream, start, &mut |mut next| {
         let number = start + messages.len() as u64;
-        if !known_end.map_or_else(|| limits.admit(&next), |end| number < end) {
+        is_withheld = known_end.is_none() && withheld_minute == Some(next.message.time_ms / MINUTE_MS);
+        if is_withheld || !known_end.map_or_else(|| limits.admit(&next), |end| number < end) {
             return ControlFlow::Break(());
         }
         next.message.possible_duplicate |= number < cuts.certain_from;
@@ -125,6 +132,9 @@ pub(super) fn batch(store: &mut dyn Store, stream: B256, position: usize) -> Res
         ControlFlow::Continue(())
     })?;
     let end = start + messages.len() as u64;
+    if end == start && is_withheld {
+        return Ok(None);
+    }
     if end == start || known_end.is_some_and(|known| known != end) {
         return Err(JournalError::Corrupt("batch"));
     }

@@ -9,13 +9,19 @@
 //!
 //! The chain accepts each sequence number of a gateway once, so nothing is stored but the cuts. A heartbeat is a
 //! commitment without messages. One that succeeds also proves that the node is synced and that nothing earlier is pending.
+//!
+//! A commitment that followed a lone message would show when that arrived. A stream that hides its times therefore commits
+//! at the start of each minute: a batch with the times of the previous one rounded outward, or else a heartbeat.
 pub(crate) mod cuts;
 #[cfg(test)]
 mod tests;
 
 use super::{BatchId, Capacity, Context, Hold, Refusal, Submission, pace::Pace, store::Result};
 use crate::{
-    limits::{PRIVATE_BATCHES_IN_FLIGHT_MAX, PRIVATE_RETRY_DELAY, PRIVATE_RETRY_DELAY_MAX, PRIVATE_STALLED_AFTER},
+    limits::{
+        PRIVATE_BATCHES_IN_FLIGHT_MAX, PRIVATE_CROWD_MESSAGES, PRIVATE_RETRY_DELAY, PRIVATE_RETRY_DELAY_MAX,
+        PRIVATE_STALLED_AFTER,
+    },
     transactions::gas_limit,
 };
 use alloy_primitives::B256;
@@ -24,7 +30,7 @@ use cuts::{Batch, Settlement};
 use pervade_bindings::Tenant;
 use pervade_contracts::{IPrivateStreams::commitCall, Rules};
 use pervade_pacing::Backoff;
-use pervade_private_store::DeviceMessage;
+use pervade_private_store::{DeviceMessage, MINUTE_MS, Span};
 use pervade_rpc_types::{HoldReason, PrivateBatchHeader};
 use std::time::Duration;
 
@@ -32,7 +38,11 @@ use std::time::Duration;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PrivateSource {
     pub(crate) tenant: Tenant,
-    pub(crate) has_messages: bool,
+    /// The number of its messages in the journal.
+    pub(crate) messages: u64,
+    /// Whether small batches show only the minute of their messages, unless the stream is urgent or has a short
+    /// `Silence` trigger.
+    pub(crate) hides_times: bool,
     /// The time between two batches that are not full.
     pub(crate) delay_ms: u64,
     /// The time without a commitment after which a heartbeat is due.
@@ -42,10 +52,10 @@ pub(crate) struct PrivateSource {
 /// A call to the node about a private stream. Each needs a [`Reply`], and may have had its effect even if it fails.
 #[derive(Debug)]
 pub(crate) enum Query {
-    /// Reads the gateway's position in the stream.
-    Locate,
+    /// Reads the gateway's position in the stream, and on request whether a short `Silence` trigger watches it.
+    Locate { checks_silence: bool },
     /// Has the node store a batch durably. `start` is the number of its first message in the journal.
-    Stage { sequence: u64, start: u64, messages: Vec<DeviceMessage> },
+    Stage { sequence: u64, start: u64, messages: Vec<DeviceMessage>, round_times: bool },
 }
 
 /// The result of a [`Query`]. `block_ms` is the time of the node's latest block.
@@ -55,6 +65,7 @@ pub(crate) enum Reply {
     Located {
         sequence: u64,
         has_heartbeat: bool,
+        has_short_silence: bool,
         block_ms: u64,
     },
     /// The values to commit. Devices that are not enrolled are left out, so the count can be zero.
@@ -109,6 +120,10 @@ pub(super) struct PrivateQueue {
     /// The number of transactions that have not finished.
     pending: usize,
     doubt: Option<Doubt>,
+    /// The minute for whose end the remaining messages wait.
+    withheld_minute: Option<u64>,
+    /// Whether a trigger could take that wait for silence.
+    has_short_silence: bool,
     block_ms: u64,
     /// The gas limits of a heartbeat and of a batch. A batch behind a pending one cannot be estimated.
     gas: [Option<u64>; 2],
@@ -144,7 +159,8 @@ impl PrivateQueue {
         if let Some(reply) = input.replies.get(&id) {
             self.phase = Phase::Idle;
             match reply.clone() {
-                Reply::Located { sequence, has_heartbeat, block_ms } => {
+                Reply::Located { sequence, has_heartbeat, has_short_silence, block_ms } => {
+                    self.has_short_silence = has_short_silence;
                     self.block_ms = block_ms;
                     self.on_located(cx, key_changes, sequence, has_heartbeat)?;
                 }
@@ -164,12 +180,13 @@ impl PrivateQueue {
         if !matches!(self.phase, Phase::Idle) || self.pending > 0 || is_paused {
             return Ok(());
         }
-        let has_messages = self.source.is_some_and(|source| source.has_messages);
-        if self.is_unsettled() || (has_messages && self.is_batch_due(cx)) || self.is_heartbeat_due(input.now_ms) {
+        let has_messages = self.source.is_some_and(|source| source.messages > 0);
+        if self.is_unsettled() || (has_messages && self.is_batch_due(cx)) || self.is_heartbeat_due(cx) {
             self.due_since_ms.get_or_insert(input.now_ms);
             // Without capacity, transactions of an earlier process may still be pending.
             if self.is_unsettled() || (input.capacity.transactions > 0 && self.payer(cx).is_some()) {
-                self.query(cx, Query::Locate);
+                let checks_silence = self.source.is_some_and(|source| source.hides_times);
+                self.query(cx, Query::Locate { checks_silence });
             }
         }
         Ok(())
@@ -179,14 +196,35 @@ impl PrivateQueue {
         self.source.map(|source| source.tenant).filter(|tenant| cx.may_send(*tenant))
     }
 
+    fn hides_times(&self, cx: &Context<'_>) -> bool {
+        let needs_speed = self.has_short_silence || cx.input.urgent.contains(&self.id);
+        self.source.is_some_and(|source| source.hides_times) && !needs_speed
+    }
+
+    /// Returns the current minute if its messages must wait for its end.
+    fn minute_to_withhold(&self, cx: &Context<'_>) -> Option<u64> {
+        let is_small = self.source.is_some_and(|source| source.messages < PRIVATE_CROWD_MESSAGES);
+        (is_small && self.hides_times(cx)).then_some(cx.input.now_ms / MINUTE_MS)
+    }
+
     fn is_batch_due(&self, cx: &mut Context<'_>) -> bool {
+        if self.withheld_minute.is_some() && self.withheld_minute == self.minute_to_withhold(cx) {
+            return false;
+        }
         let is_urgent = cx.input.urgent.contains(&self.id) && self.pace.is_urgent_due(cx, self.pending);
         self.source.is_some_and(|source| is_urgent || self.pace.has_waited(cx, source.delay_ms))
     }
 
-    fn is_heartbeat_due(&self, now_ms: u64) -> bool {
-        let idle_ms = self.committed_at_ms.map_or(u64::MAX, |last_ms| now_ms.abs_diff(last_ms));
-        self.source.is_some_and(|source| idle_ms >= source.heartbeat_ms)
+    fn is_heartbeat_due(&self, cx: &Context<'_>) -> bool {
+        let Some(source) = self.source else { return false };
+        let Some(last_ms) = self.committed_at_ms else { return true };
+        let now_ms = cx.input.now_ms;
+        if self.hides_times(cx) {
+            // Heartbeats keep to the clock, so that a batch takes the place of one.
+            now_ms / source.heartbeat_ms != last_ms / source.heartbeat_ms
+        } else {
+            now_ms.abs_diff(last_ms) >= source.heartbeat_ms
+        }
     }
 
     fn query(&mut self, cx: &mut Context<'_>, query: Query) {
@@ -244,13 +282,16 @@ impl PrivateQueue {
             self.pace = std::mem::take(&mut self.next_pace);
         }
 
-        let has_messages = !cx.store.private_numbers(id)?.is_empty();
-        self.source = self.source.map(|source| PrivateSource { has_messages, ..source });
+        let numbers = cx.store.private_numbers(id)?;
+        let messages = numbers.end.saturating_sub(numbers.start);
+        self.source = self.source.map(|source| PrivateSource { messages, ..source });
+        if matches!(self.phase, Phase::Idle) && messages > 0 && self.is_batch_due(cx) {
+            self.cut(cx)?;
+        }
         match self.phase {
-            Phase::Ready(_) => {}
-            _ if has_messages && self.is_batch_due(cx) => self.cut(cx)?,
-            _ if self.is_heartbeat_due(now_ms) => self.phase = Phase::Ready(Commit::default()),
-            _ => (self.due_since_ms, self.failures, self.hold) = (None, 0, None),
+            Phase::Idle if self.is_heartbeat_due(cx) => self.phase = Phase::Ready(Commit::default()),
+            Phase::Idle => (self.due_since_ms, self.failures, self.hold) = (None, 0, None),
+            _ => {}
         }
         Ok(())
     }
@@ -267,21 +308,29 @@ impl PrivateQueue {
     /// Has the next batch staged.
     fn cut(&mut self, cx: &mut Context<'_>) -> Result<()> {
         self.phase = Phase::Idle;
-        let Some(Batch { start, mut messages, has_more }) = cuts::batch(cx.store, self.id, self.sent)? else {
+        let withheld_minute = self.minute_to_withhold(cx);
+        let Some(batch) = cuts::batch(cx.store, self.id, self.sent, withheld_minute)? else {
+            self.withheld_minute = withheld_minute;
             return Ok(());
         };
+        let Batch { start, mut messages, has_more } = batch;
         self.next_pace.on_built(cx.input.now_ms, has_more);
-        if messages.iter().any(|next| self.is_ahead(next.message.time_ms)) {
-            if self.doubt != Some(Doubt::Ahead) {
-                self.probe(Doubt::Ahead);
-                return Ok(());
-            }
+
+        // Whether a heartbeat precedes the batch must not show more of the times than its header does.
+        let round_times = self.hides_times(cx) && (messages.len() as u64) < PRIVATE_CROWD_MESSAGES;
+        let last_ms = messages.iter().map(|next| next.message.time_ms).max().unwrap_or_default();
+        let shown_ms = if round_times { Span::at(last_ms).whole_minutes().last_ms } else { last_ms };
+        if self.is_ahead(shown_ms) && self.doubt != Some(Doubt::Ahead) {
+            self.probe(Doubt::Ahead);
+            return Ok(());
+        }
+        if self.is_ahead(last_ms) {
             // The block is newer than the messages, so the host's clock was wrong.
             cx.output.clock_ms = Some(self.block_ms);
             messages.iter_mut().for_each(|next| next.message.time_ms = next.message.time_ms.min(self.block_ms));
         }
         let sequence = self.next_sequence();
-        self.query(cx, Query::Stage { sequence, start, messages });
+        self.query(cx, Query::Stage { sequence, start, messages, round_times });
         Ok(())
     }
 

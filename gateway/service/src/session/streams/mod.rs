@@ -173,7 +173,7 @@ impl Streams {
         let progress = self.take_progress(context, &receivers.subscriptions, publisher.admitted());
         let signed = fleets.signed.clone();
         let outcomes = std::mem::take(&mut self.outcomes);
-        let private = receivers.private.hand_over();
+        let private = receivers.private.hand_over(&context.head);
         let waiting = receivers.subscriptions.waiting();
         let urgent = receivers.subscriptions.urgent();
         let connected = receivers.subscriptions.connected();

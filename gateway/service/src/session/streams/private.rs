@@ -2,6 +2,7 @@
 use crate::{
     GatewayError,
     chain::Chain,
+    limits::PRIVATE_SHORT_SILENCE,
     publisher::{Hold, Query, Reply},
     status::count_messages,
 };
@@ -67,16 +68,18 @@ struct StreamClient {
 impl StreamClient {
     async fn run(&mut self, query: Query, heartbeat: Option<B256>) -> Result<Reply, GatewayError> {
         match query {
-            Query::Locate => {
+            Query::Locate { checks_silence } => {
                 let has_heartbeat = match heartbeat {
                     Some(hash) => self.chain.receipt(hash).await?.is_some_and(|receipt| receipt.is_success),
                     None => false,
                 };
                 let sequence = self.chain.view(&sequenceOfCall { stream: self.stream, gateway: self.gateway }).await?;
-                Ok(Reply::Located { sequence, has_heartbeat, block_ms: self.block_ms().await? })
+                let params = json!([self.stream, PRIVATE_SHORT_SILENCE.as_secs()]);
+                let has_short_silence = checks_silence && self.chain.rpc("link_hasShortSilence", params).await?;
+                Ok(Reply::Located { sequence, has_heartbeat, has_short_silence, block_ms: self.block_ms().await? })
             }
-            Query::Stage { sequence, start, messages } => {
-                let header = self.stage(U64::from(sequence), start, messages).await?;
+            Query::Stage { sequence, start, messages, round_times } => {
+                let header = self.stage(U64::from(sequence), start, messages, round_times).await?;
                 Ok(Reply::Staged { header, block_ms: self.block_ms().await? })
             }
         }
@@ -92,6 +95,7 @@ impl StreamClient {
         sequence: U64,
         start: u64,
         mut messages: Vec<DeviceMessage>,
+        round_times: bool,
     ) -> Result<PrivateBatchHeader, GatewayError> {
         let method = "pervade_submitPrivateBatch";
         let stream = self.stream;
@@ -100,7 +104,7 @@ impl StreamClient {
         while !messages.is_empty() {
             let count = messages.len();
             let encoded = encode_messages(&messages).into();
-            let params = json!([PrivateSubmission { stream, gateway, sequence, messages: encoded }]);
+            let params = json!([PrivateSubmission { stream, gateway, sequence, messages: encoded, round_times }]);
             let PrivateStaging { header, not_enrolled } = self.chain.rpc(method, params).await?;
             let not_enrolled = BTreeSet::from_iter(not_enrolled);
             let mut numbered = Vec::from_iter(numbers.into_iter().zip(messages));

@@ -99,6 +99,20 @@ fn an_owner_keeps_no_proofs_of_absence_that_it_has_not_requested() {
 }
 
 #[test]
+fn a_rounded_header_shows_only_minutes_and_a_reader_accepts_it() {
+    let (_owner_directory, owner, stream) = open();
+    let (_reader_directory, reader, _) = open();
+    let messages = vec![message(0, NOON_MS + 17_123, "a"), message(1, NOON_MS + 60_000, "b")];
+    let header = owner.stage_rounded(&fleet(), GATEWAY, 1, messages, |it| Span::at(it.time_ms)).unwrap();
+    assert_eq!(header.span(), Span { first_ms: NOON_MS, last_ms: NOON_MS + 119_999 });
+
+    let commitment = commitment(1, header);
+    assert!(owner.promote(stream, &commitment).unwrap());
+    let bytes = owner.export(stream, 1, &Scope::Whole, &Access::all()).unwrap().unwrap();
+    assert_eq!(reader.import(stream, &commitment, &Scope::Whole, &Access::all(), &bytes).unwrap(), 2);
+}
+
+#[test]
 fn a_single_thing_has_its_stream_as_its_tag() {
     let (_owner_directory, owner, _) = open();
     let (_reader_directory, reader, _) = open();

@@ -1,4 +1,5 @@
 //! Tests of the publisher against a simulated chain.
+mod timing;
 mod world;
 
 use super::{cuts::MESSAGE_OVERHEAD_BYTES, *};
@@ -24,6 +25,8 @@ struct Gateway {
     publisher: Option<Publisher>,
     now_ms: u64,
     is_served: bool,
+    hides_times: bool,
+    is_urgent: bool,
     /// The number of transactions that were pending, for each block.
     blocks: Vec<usize>,
 }
@@ -33,7 +36,14 @@ impl Gateway {
     const HEARTBEAT_MS: u64 = 60_000;
 
     const fn new() -> Self {
-        Self { publisher: None, now_ms: HOUR_MS, is_served: true, blocks: Vec::new() }
+        Self {
+            publisher: None,
+            now_ms: HOUR_MS,
+            is_served: true,
+            hides_times: false,
+            is_urgent: false,
+            blocks: Vec::new(),
+        }
     }
 
     /// Runs steps until the publisher only waits for time to pass. Returns `None` if the journal has failed.
@@ -54,13 +64,15 @@ impl Gateway {
         loop {
             let source = PrivateSource {
                 tenant: Tenant::Anyone,
-                has_messages: journal.private_backlog(STREAM).is_some(),
+                messages: journal.private_backlog(STREAM).map_or(0, |backlog| backlog.messages),
+                hides_times: self.hides_times,
                 delay_ms: Self::DELAY_MS,
                 heartbeat_ms: Self::HEARTBEAT_MS,
             };
             // A stream that is not served loses this gateway while its first commitment is pending.
             let is_served = self.is_served || (pending.is_empty() && self.blocks.is_empty());
             input.private.extend(is_served.then_some((STREAM, source)));
+            input.urgent.extend(self.is_urgent.then_some(STREAM));
             let capacity = Capacity { transactions: 1, gas_max: u64::MAX, ..Capacity::default() };
             let next = Input { now_ms, latest_ms: Some(0), capacity, ..std::mem::take(&mut input) };
             let step = move |store: &mut Transaction<'_>| publisher.step(store, &next).map(|it| (publisher, it));

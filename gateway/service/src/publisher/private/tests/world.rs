@@ -31,6 +31,9 @@ pub(super) struct World {
     synced_to: u64,
     pub(super) batches: Vec<Vec<DeviceMessage>>,
     pub(super) heartbeats: usize,
+    /// Every commitment that was sent.
+    pub(super) commits: Vec<commitCall>,
+    pub(super) has_short_silence: bool,
     /// The time of the latest block, and that of the next one.
     pub(super) times_ms: [u64; 2],
     /// The latest event time that the node finds in a batch.
@@ -51,6 +54,8 @@ impl World {
             synced_to: 0,
             batches: Vec::new(),
             heartbeats: 0,
+            commits: Vec::new(),
+            has_short_silence: false,
             times_ms: [u64::MAX; 2],
             event_ms: 0,
         }
@@ -115,12 +120,21 @@ fn check_limits(messages: &[DeviceMessage]) {
 impl World {
     pub(super) async fn answer(&mut self, query: Query, has_heartbeat: bool) -> Result<Reply, Hold> {
         Ok(match query {
-            Query::Locate => {
-                Reply::Located { sequence: self.sequence().await?, has_heartbeat, block_ms: self.times_ms[0] }
+            Query::Locate { checks_silence } => {
+                let has_short_silence = checks_silence && self.has_short_silence;
+                Reply::Located {
+                    sequence: self.sequence().await?,
+                    has_heartbeat,
+                    has_short_silence,
+                    block_ms: self.times_ms[0],
+                }
             }
-            Query::Stage { sequence, messages, .. } => {
+            Query::Stage { sequence, messages, round_times, .. } => {
                 self.step().await?;
-                Reply::Staged { header: self.stage(sequence, messages).await?, block_ms: self.time_ms().await? }
+                let first = pervade_private_store::Span::at(messages[0].message.time_ms);
+                let first_ms = U64::from(if round_times { first.whole_minutes() } else { first }.first_ms);
+                let header = PrivateBatchHeader { first_ms, ..self.stage(sequence, messages).await? };
+                Reply::Staged { header, block_ms: self.time_ms().await? }
             }
         })
     }
@@ -159,6 +173,7 @@ impl World {
 
     pub(super) async fn send(&mut self, commit: commitCall) -> Result<(), Hold> {
         self.step().await?;
+        self.commits.push(commit.clone());
         self.pool.push_back(commit);
         self.step().await
     }
