@@ -3,6 +3,7 @@
 //! Everything goes through the `pervade` binary and a real broker. Starting the network takes long, so all checks share
 //! one run. A step that fails is reported at the end, and the other steps still run.
 pub mod devices;
+mod founded;
 mod leaks;
 mod lost_quorum;
 pub mod network;
