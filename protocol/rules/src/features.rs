@@ -9,5 +9,13 @@ parameters! {
         checked_readings: bool,
         /// The Agreements contract lets an amendment move the end of the last period to a later time.
         longer_last_period: bool,
+        /// A device may restart its sequence numbers. Only a message with the same number, time and payload is a replay.
+        restarted_numbers: bool,
+        /// The gateways of an expelled member leave the chain's gateways, and their signatures do not count.
+        expelled_gateways: bool,
+        /// A provider's signed payload is refused once it is old or has been superseded.
+        fresh_payloads: bool,
+        /// A PSA token needs a trusted lifecycle state, and may have the labels of `PSA_IOT_PROFILE_1`.
+        psa_claims: bool,
     }
 }

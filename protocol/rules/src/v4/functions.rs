@@ -7,6 +7,7 @@ pub(crate) const THINGS: Functions = Functions {
         (0x2fc0_de9c, "deliveryOf(uint256)"),
         (0x3f7e_b1e0, "claimOperator(address,uint64)"),
         (0x7dfc_2e09, "acceptCorrection(uint64)"),
+        (0x8c7e_3d3e, "arePublished(bytes32[],uint64[],uint64[],bytes32[])"),
         (
             0xa8e3_3e62,
             "createMessageTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,uin\

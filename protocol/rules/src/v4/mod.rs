@@ -10,7 +10,15 @@ pub(crate) const RULES: Rules = Rules {
     released_digest: None,
     fingerprint: include_str!("fingerprint.txt").trim_ascii_end(),
     functions: &[v3::THINGS, v3::DATABASE, v3::SEMANTICS, v3::GOVERNANCE, THINGS, DATABASE, SEMANTICS],
-    features: Features { owed_firings: true, checked_readings: true, longer_last_period: true },
+    features: Features {
+        owed_firings: true,
+        checked_readings: true,
+        longer_last_period: true,
+        restarted_numbers: true,
+        expelled_gateways: true,
+        fresh_payloads: true,
+        psa_claims: true,
+    },
     limits: Limits {
         pending_firings_default: u32::MAX,
         credit_seconds: 30 * 86_400,
