@@ -97,7 +97,7 @@ pub enum Command {
     Import(ImportArgs),
     /// Export blocks or a snapshot to a file, also while the node runs
     Export(ExportArgs),
-    /// Copy a node's keys, settings and private readings to a new directory, also while it runs
+    /// Copy a node's keys, settings and private readings to a new, encrypted directory, also while it runs
     Backup(BackupArgs),
     /// Set up a node from its backup
     Restore(RestoreArgs),

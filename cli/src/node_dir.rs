@@ -28,6 +28,12 @@ impl NodeDir {
         Some(Path::new(SERVICE_DATA_DIR)).filter(|datadir| is_service && datadir.exists())
     }
 
+    /// Returns the likely directory of the settings for a data directory: that of the service, or else its parent.
+    pub(crate) fn of_datadir(datadir: &Path) -> Self {
+        let is_service = datadir.canonicalize().is_ok_and(|dir| dir == Path::new(SERVICE_DATA_DIR));
+        Self { dir: if is_service { Path::new(SERVICE_DIR) } else { pervade_host::fs::parent(datadir) }.to_owned() }
+    }
+
     /// Gives a file that root has created to the node's user: that of the service, or else the owner of the directory.
     pub(crate) fn hand_over(&self, path: &Path) -> Result<(), CliError> {
         // Root's shell runs the client file, so the node's user must not be able to change it.

@@ -476,11 +476,11 @@ impl DataDir {
         Ok(Restore::open(&self.database(), options, block_hash, state_root)?)
     }
 
-    /// Reads the stores beside the database, and describes each problem. It changes none of them.
+    /// Reads the files that a backup has, and describes each problem. It changes none, and the node may be running.
     ///
     /// # Errors
-    /// Returns an error if a gateway is using the directory, or a temporary file cannot be created.
-    pub fn check_files(&self) -> Result<FileFindings, NodeError> {
+    /// Returns an error if a directory cannot be read.
+    pub fn check_irreplaceable_files(&self) -> Result<FileFindings, NodeError> {
         let mut private = Inventory::default();
         if self.private().exists() {
             match Store::check(&self.private()) {
@@ -489,9 +489,31 @@ impl DataDir {
             }
         }
         let mut problems: Vec<String> = private.problems.iter().map(ToString::to_string).collect();
-        let mut warnings = Vec::from_iter(private.torn.iter().map(|file| {
+        let warnings = Vec::from_iter(private.torn.iter().map(|file| {
             format!("{} ends in an incomplete batch; that is normal only if a write was under way", file.display())
         }));
+
+        for store in self.stores.iter().filter(|store| !store.is_optional) {
+            problems.extend(store.format.check(&self.path_of(store)).err().map(|error| error.to_string()));
+        }
+        if self.node_key().exists() {
+            problems.extend(load_or_create_node_key(&self.node_key()).err().map(|error| error.to_string()));
+        }
+        problems.extend(check_notes(&self.agreements()).map_err(NodeError::file("read", self.agreements()))?);
+        if self.sinks().exists() {
+            let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
+            problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);
+        }
+        Ok(FileFindings { problems, warnings, private, agreements: self.agreements(), unlogged_height: None })
+    }
+
+    /// Reads the stores beside the database, and describes each problem. It changes none of them.
+    ///
+    /// # Errors
+    /// Returns an error if a gateway is using the directory, or a temporary file cannot be created.
+    pub fn check_files(&self) -> Result<FileFindings, NodeError> {
+        let mut findings = self.check_irreplaceable_files()?;
+        let FileFindings { problems, warnings, .. } = &mut findings;
 
         // Only a node that signs writes the log.
         let signed = self.consensus().join(SIGN_STATE_FILE);
@@ -502,21 +524,10 @@ impl DataDir {
             ));
         }
 
-        for store in self.stores.iter().filter(|store| !store.is_optional) {
-            problems.extend(store.format.check(&self.path_of(store)).err().map(|error| error.to_string()));
-        }
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
         problems.extend(self.check_restore_finished().err().map(|error| error.to_string()));
         problems.extend(restored_head(self.root()).err().map(|error| error.to_string()));
         problems.extend(check_address_book(&self.peers()).err().map(|error| error.to_string()));
-        if self.node_key().exists() {
-            problems.extend(load_or_create_node_key(&self.node_key()).err().map(|error| error.to_string()));
-        }
-        problems.extend(check_notes(&self.agreements()).map_err(NodeError::file("read", self.agreements()))?);
-        if self.sinks().exists() {
-            let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
-            problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);
-        }
 
         if self.gateway().exists() {
             let scratch = tempfile::NamedTempFile::new().map_err(NodeError::file("write", std::env::temp_dir()))?;
@@ -531,8 +542,6 @@ impl DataDir {
             problems.extend(damaged.iter().map(|file| format!("{} has an unreadable dead letter", file.display())));
         }
 
-        let mut findings =
-            FileFindings { problems, warnings, private, agreements: self.agreements(), unlogged_height: None };
         self.check_consensus(&mut findings)?;
         Ok(findings)
     }

@@ -118,7 +118,7 @@ image: $image
 validator: {secret: acme-validator}
 END
 kubectl create secret generic acme-validator \
-  --from-file=acme/{node.toml,genesis.json,nodekey,api-keys.txt,validator.json,password.txt,agent.json,agent-password.txt}
+  --from-file=acme/{node.toml,genesis.json,nodekey,api-keys.txt,validator.json,password.txt,agent.json,agent-password.txt,backup-recipients.txt}
 prints 'key twice' upgrade --set second.secret=acme-validator
 upgrade
 play validator-0

@@ -1,5 +1,5 @@
 //! `pervade node`: runs a node.
-use super::genesis::unknown_settings;
+use super::{backup::key, founding::OWN_FILE, genesis::unknown_settings};
 use crate::CliError;
 use alloy_signer_local::PrivateKeySigner;
 use clap::Args;
@@ -67,6 +67,12 @@ pub fn run(args: NodeArgs, log: LogOptions, verbosity: Option<u8>) -> Result<(),
     }
     logging::init(&config.log, config.verbosity.verbosity)?;
     pervade_host::warn_if_development_build();
+    if let Some(dir) = source.file.as_deref().map(pervade_host::fs::parent)
+        && dir.join(OWN_FILE).exists()
+        && key::lacks_key(dir)
+    {
+        tracing::warn!(fix = key::KEY_ADVICE, "`pervade backup` will fail, because the node has no key for backups");
+    }
     files::raise_limit(config.network.max_peers)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|e| CliError::Stopped { part: "the runtime", reason: e.to_string() })?;

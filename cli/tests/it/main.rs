@@ -4,6 +4,7 @@
 mod access;
 mod agreements;
 mod archive;
+mod backups;
 mod bills;
 mod blobs;
 mod bundled;

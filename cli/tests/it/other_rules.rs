@@ -17,7 +17,7 @@ pub const DATA: &str = "devnet/node0/data";
 const OLDER: &str = "a release before 0.4.0";
 const NEWER: &str = "install a newer release";
 
-/// Creates a network whose validator has a database, and beside it a backup and a copy of the genesis file.
+/// Creates a network whose validator has a database, and beside it a plain backup and a copy of the genesis file.
 pub fn network() -> TempDir {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
@@ -25,7 +25,7 @@ pub fn network() -> TempDir {
     succeed(dir, "testnet init --validators 1 --dir devnet");
     fs::copy(dir.join("devnet/genesis.json"), &genesis).unwrap();
     DataDir::new(dir.join(DATA)).open_chain(Some(&genesis), StorageOptions::default()).unwrap();
-    succeed(dir, "backup backup --dir devnet/node0");
+    succeed(dir, "backup backup --dir devnet/node0 --plain");
     root
 }
 
@@ -174,8 +174,8 @@ fn newer_backup_snapshot_and_sign_state_are_left_untouched() {
     // The hash of a file is not needed to refuse it, so the manifest need not list this one.
     fs::write(dir.join("backup/data/FORMAT"), "2\n").unwrap();
     assert_refused(dir, "restore backup --dir new --yes", NEWER);
-    fs::write(dir.join("backup/manifest.json"), r#"{"format":3,"parts":[]}"#).unwrap();
-    assert_refused(dir, "restore backup --dir new --yes", "the backup has format 3");
+    fs::write(dir.join("backup/manifest.json"), r#"{"format":4,"parts":[]}"#).unwrap();
+    assert_refused(dir, "restore backup --dir new --yes", "the backup has format 4");
 
     fs::write(dir.join("snapshot"), [&b"PVSNAPSH"[..], &3_u32.to_be_bytes(), &[0; 40]].concat()).unwrap();
     assert_refused(dir, "import --snapshot snapshot --chain new.json --datadir new", "the snapshot has format 3");

@@ -108,8 +108,8 @@ fn long_restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     assert!(["signed", "journal", "/db/"].iter().all(|name| !manifest.contains(name)), "{manifest}");
     assert_eq!(fs::metadata(dir.join("backup")).unwrap().permissions().mode() & 0o777, 0o700);
 
-    while_damaged(&dir.join("backup/node/nodekey"), 9, || {
-        fail(dir, "restore backup --dir new --yes", "nodekey is missing or damaged");
+    while_damaged(&dir.join("backup/node/nodekey.age"), 9, || {
+        fail(dir, "restore backup --dir new --yes", "nodekey.age is missing or damaged");
     });
     succeed(dir, "member init a --host 127.0.0.1 --dir other");
     fail(dir, "restore backup --dir other --yes", "has other keys");
@@ -197,7 +197,7 @@ fn restored_development_node_does_not_start_the_chain_again() {
     fs::write(dir.join("a/node.toml"), "datadir = \"data\"\n").unwrap();
     let node = start(dir, "a", "--dev");
     node.wait_until("it serves", || node.is_zero("eth_blockNumber").is_some());
-    succeed(dir, "backup backup --dir a");
+    succeed(dir, "backup backup --dir a --plain");
     succeed(dir, "restore backup --dir new --yes");
     let node = start(dir, "new", "--dev");
     node.wait_until("it stops", || node.log().contains("no peers to sync from"));

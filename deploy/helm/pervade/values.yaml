@@ -31,6 +31,7 @@ defaults:
 
 validator:
   # The files from `pervade member join`. Required. No pod needs the keys of the admin, the voter or the treasury.
+  # `pervade backup` encrypts to backup-recipients.txt, so include that file, but not backup-key.txt.
   secret: ""
   # These replace the ports in node.toml. `p2p` must be the --port of `pervade member init`.
   ports: {p2p: 30303, rpc: 8545, metrics: 9545}

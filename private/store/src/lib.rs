@@ -40,6 +40,6 @@ pub use message::{DeviceMessage, Message, decode_messages, encode_messages};
 pub use pervade_readings::{DeviceKey, MessageFault, Readings, SignedId, Signer, is_signed_without_time};
 pub use store::{
     Cursor, DeviceQuery, EnrolledKeys, FORMAT, Held, Inventory, Memo, Order, Page, Position, Statistics, Store,
-    StoredMessage, key_identity,
+    StoreEntry, StoredMessage, key_identity,
 };
 pub use time::{Access, Erasure, Span};

@@ -28,7 +28,7 @@ def upgrade_half(network):
     for member in network.supplier, network.auditor:
         node = member.node
         member.back_up()
-        rehearse(network, node)
+        rehearse(network, member)
         # The new release also gets a directory that the old one has not closed.
         node.kill()
         start_with_kills(node, network.new)
@@ -157,9 +157,11 @@ def protocol(node):
     return node.rpc("pervade_nodeStatus")["protocol"]
 
 
-def rehearse(network, node):
+def rehearse(network, member):
     """Rehearses the upgrade next to the running old node. The rollback relies on what the rehearsal promises."""
+    node = member.node
     install(node, network.new)
+    node.cli(f"member backup-key --dir . --keys {member.workstation}")
     output = node.cli("datadir rehearse --datadir data")
     if f"possible to a release with protocol version {OLD_VERSION}" not in output:
         raise Broken(f"the rehearsal on {node.name} rules out going back:\n{output}")

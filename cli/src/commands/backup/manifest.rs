@@ -9,13 +9,14 @@ use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    io::{self, BufRead, BufReader},
+    io::{self, BufRead, BufReader, Read},
     path::{Path, PathBuf},
 };
 
 const FILE: &str = "manifest.json";
-const FORMAT: u32 = 2;
-/// The format of release 0.4.0, which stays readable.
+/// The format of an encrypted backup.
+const FORMAT: u32 = 3;
+/// The format of a plain backup, which release 0.4.0 can restore too.
 const OLDEST_FORMAT: u32 = 2;
 
 /// The field that the manifests of all formats have.
@@ -34,18 +35,45 @@ pub(super) struct Manifest {
     rules: Bytes,
     /// The number of the node's latest block, or 0 if it is unknown.
     pub(super) head: u64,
-    /// The keccak-256 hash of each file, by its path in the backup.
-    pub(super) files: BTreeMap<PathBuf, B256>,
+    /// The public keys to which the files are encrypted, if they are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) recipients: Vec<String>,
+    /// The name of the node's member, after which the directory of the secret key is named.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) member: Option<String>,
+    /// The keccak-256 hash of each file as it is stored, by its path in the backup. A hash of the plain text would let
+    /// anyone confirm a guess.
+    files: BTreeMap<PathBuf, B256>,
 }
 
 impl Manifest {
-    /// Completes a backup.
-    pub(super) fn write(backup: &Path, genesis: B256, rules: &RulesStamp, head: u64) -> Result<Self, CliError> {
+    /// Describes the files in `backup`.
+    pub(super) fn new(backup: &Path, genesis: B256, rules: &RulesStamp, head: u64) -> Result<Self, CliError> {
         let rules = Bytes::from(rules.encoded());
-        let manifest = Self { format: FORMAT, time: now(), genesis, rules, head, files: hash_files(backup)? };
-        let json = serde_json::to_vec_pretty(&manifest).map_err(|error| invalid(error.to_string()))?;
-        pervade_host::fs::replace(&backup.join(FILE), &json).map_err(CliError::file("write", backup.join(FILE)))?;
-        Ok(manifest)
+        let files = hash_files(backup)?;
+        Ok(Self {
+            format: OLDEST_FORMAT,
+            time: now(),
+            genesis,
+            rules,
+            head,
+            recipients: Vec::new(),
+            member: None,
+            files,
+        })
+    }
+
+    /// Notes that the files are encrypted.
+    pub(super) fn set_encryption(&mut self, recipients: Vec<String>, member: Option<String>) {
+        self.format = FORMAT;
+        self.recipients = recipients;
+        self.member = member;
+    }
+
+    /// Completes the backup.
+    pub(super) fn write(&self, backup: &Path) -> Result<(), CliError> {
+        let json = serde_json::to_vec_pretty(self).map_err(|error| invalid(error.to_string()))?;
+        pervade_host::fs::replace(&backup.join(FILE), &json).map_err(CliError::file("write", backup.join(FILE)))
     }
 
     /// Reads the manifest, and verifies each file that it lists. No path in the result leads out of the backup.
@@ -60,11 +88,24 @@ impl Manifest {
         let damaged = || invalid(format!("{FILE} is damaged; use another backup"));
         let rules = RulesStamp::decode(&manifest.rules).ok_or_else(damaged)?;
         rules.check().map_err(|mismatch| invalid(mismatch.to_string()))?;
+        if manifest.is_encrypted() == manifest.recipients.is_empty() {
+            return Err(damaged());
+        }
         let found = hash_files(backup)?;
         if let Some((name, _)) = manifest.files.iter().find(|(name, hash)| found.get(*name) != Some(*hash)) {
             return Err(invalid(format!("{} is missing or damaged; use another backup", name.display())));
         }
         Ok(manifest)
+    }
+
+    pub(super) fn is_encrypted(&self) -> bool {
+        self.format > OLDEST_FORMAT
+    }
+
+    /// Returns the paths of the files within the backup, as they are without encryption.
+    pub(super) fn plain_names(&self) -> Vec<PathBuf> {
+        let plain = |name: &PathBuf| if self.is_encrypted() { name.with_extension("") } else { name.clone() };
+        self.files.keys().map(plain).collect()
     }
 
     pub(super) fn describe(&self) -> String {
@@ -80,14 +121,14 @@ fn hash_files(backup: &Path) -> Result<BTreeMap<PathBuf, B256>, CliError> {
         if path.is_dir() {
             pending.extend(names_in(&path)?.iter().map(|child| name.join(child)));
         } else {
-            files.insert(name, hash_file(&path).map_err(CliError::file("read", &path))?);
+            files.insert(name, File::open(&path).and_then(hash).map_err(CliError::file("read", &path))?);
         }
     }
     Ok(files)
 }
 
-pub(super) fn hash_file(path: &Path) -> io::Result<B256> {
-    let mut reader = BufReader::new(File::open(path)?);
+pub(super) fn hash(contents: impl Read) -> io::Result<B256> {
+    let mut reader = BufReader::new(contents);
     let mut hasher = Keccak256::new();
     while !reader.fill_buf()?.is_empty() {
         hasher.update(reader.buffer());

@@ -6,20 +6,26 @@
 //! BACKUP/data/           the private store, agreements, the sinks' cursors, accepted recoveries, and any node key
 //! ```
 //!
+//! Unless the user asks for a plain backup, each file but the manifest is encrypted on its way there, and has the added
+//! extension `age`. No plain copy is ever written.
+//!
 //! A backup never has a sign state, with which a validator could sign twice, or the embedded gateway's journal, which
 //! would publish erased messages again.
+pub(super) mod key;
 mod manifest;
 mod restore;
+mod source;
 
 pub use restore::{RestoreArgs, run as restore};
 
-use super::{DataDirArgs, print_field};
+use super::{DataDirArgs, founding::own_file, print_field};
 use crate::{
     CliError,
     node_dir::{NodeDir, create_private_dir},
     testnet::{CONFIG_FILE, GENESIS_FILE, NODE_KEY_FILE},
 };
 use clap::Args;
+use key::Recipients;
 use manifest::Manifest;
 use pervade_consensus::sign_state::SIGN_STATE_FILE;
 use pervade_formats::FORMAT_FILE;
@@ -27,11 +33,11 @@ use pervade_node::{
     config::{ChainOptions, NodeConfig, NodeOptions},
     datadir::DataDir,
 };
-use pervade_private_store::Store;
+use pervade_private_store::{Store, StoreEntry};
 use pervade_storage::{RulesStamp, StorageOptions};
 use std::{
     fs::{self, File},
-    io,
+    io::{self, Read},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
@@ -39,12 +45,26 @@ use std::{
 /// The directories of a backup.
 const NODE_PART: &str = "node";
 const DATA_PART: &str = "data";
+/// The extension that an encrypted backup adds to each file.
+const ENCRYPTED_EXTENSION: &str = "age";
 /// The file that identifies the directory of a gateway's journal.
 const JOURNAL_FILE: &str = "journal.redb";
 
 /// Arguments of `pervade backup`.
 #[derive(Debug, Args)]
 pub struct BackupArgs {
+    /// The backup and the node.
+    #[command(flatten)]
+    pub paths: BackupPaths,
+    /// Do not encrypt the keys, passwords and private readings, because a tool such as restic does that [default:
+    /// encrypt to the keys in backup-recipients.txt, in --dir]
+    #[arg(long)]
+    pub plain: bool,
+}
+
+/// The places of a backup and of its node.
+#[derive(Debug, Args)]
+pub struct BackupPaths {
     /// Directory of the backup
     #[arg(value_name = "BACKUP")]
     pub backup: PathBuf,
@@ -56,7 +76,7 @@ pub struct BackupArgs {
     pub datadir: Option<PathBuf>,
 }
 
-impl BackupArgs {
+impl BackupPaths {
     /// Reads the settings in `file`, and locates the data directory as the node would.
     fn settings(&self, file: &Path) -> Result<(NodeConfig, DataDir), CliError> {
         let named = self.datadir.clone().or_else(|| self.node.service_datadir().map(Path::to_owned));
@@ -70,8 +90,8 @@ impl BackupArgs {
 /// Runs `pervade backup`. The node may be running.
 ///
 /// # Errors
-/// Returns an error if the backup exists, a file cannot be copied, or the private store is corrupt.
-pub fn run(args: &BackupArgs) -> Result<(), CliError> {
+/// Returns an error if the backup exists, the node has no key for backups, or a file cannot be copied or is corrupt.
+pub fn run(BackupArgs { paths: args, plain }: &BackupArgs) -> Result<(), CliError> {
     let (config, datadir) = args.settings(&args.node.dir.join(CONFIG_FILE))?;
     if !datadir.genesis().exists() {
         let reason = format!("no node has run in {}; specify the node's data directory", datadir.root().display());
@@ -95,15 +115,25 @@ pub fn run(args: &BackupArgs) -> Result<(), CliError> {
         return Err(invalid(format!("{} exists; choose a new directory for each backup", args.backup.display())));
     }
 
+    let recipients = if *plain { None } else { Some(Recipients::read(&args.node.dir)?) };
+
     let options = StorageOptions { read_only: true, ..DataDirArgs::default().storage_options()? };
     // A node whose database has failed needs its backup most.
     let chain = datadir.open_chain(None, options);
     let chain = chain.inspect_err(|error| print_field("warning", &format!("the head is unknown: {error}"))).ok();
     let head = chain.as_ref().map_or(0, |(_, storage)| storage.head().number());
 
+    // The check comes first, because a running node could repair a file of which the backup has the damaged version.
+    let mut findings = datadir.check_irreplaceable_files()?;
+    if let Some((spec, storage)) = &chain {
+        findings.compare_with_chain(spec, storage);
+    }
+
     create_private_dir(&args.backup)?;
     // Report the first error even if the cleanup fails.
-    let manifest = write(&dir, &datadir, &args.backup, head).inspect_err(|_| _ = fs::remove_dir_all(&args.backup))?;
+    let manifest = write(&dir, &datadir, &args.backup, head, recipients.as_ref())
+        .inspect_err(|_| _ = fs::remove_dir_all(&args.backup))?;
+    let names = manifest.plain_names();
 
     print_field("backup", &format!("{}: {}", args.backup.display(), manifest.describe()));
     if let Some(other) = other_datadir(&dir, &datadir) {
@@ -114,27 +144,30 @@ pub fn run(args: &BackupArgs) -> Result<(), CliError> {
             &format!("it has the data of {used}, but {CONFIG_FILE} names {other}; check --datadir and PERVADE_DATADIR"),
         );
     }
-    for name in manifest.files.keys().filter(|name| name.ends_with(JOURNAL_FILE)) {
+    for name in names.iter().filter(|name| name.ends_with(JOURNAL_FILE)) {
         let journal = args.backup.join(pervade_host::fs::parent(name));
         let advice = "which must not be restored; move the journal out of --dir, and make a new backup";
         print_field("warning", &format!("{} is a copy of a gateway's journal, {advice}", journal.display()));
     }
     for file in named_files(&config).map(|file| dir.join(file)) {
         let name = file.strip_prefix(&dir).map(|name| Path::new(NODE_PART).join(name));
-        if !name.is_ok_and(|name| manifest.files.contains_key(&name)) {
+        if !name.is_ok_and(|name| names.contains(&name)) {
             print_field("warning", &format!("{} is outside --dir; back it up separately", file.display()));
         }
     }
-    print_field("warning", "it holds keys and private readings without encryption, and later erasures do not reach it");
+    if manifest.is_encrypted() {
+        print_field("encrypted", &format!("to {}; a restore needs its secret key", manifest.recipients.join(" and ")));
+    } else {
+        print_field("warning", "it holds keys, passwords and private readings without encryption");
+    }
+    print_field("note", "later erasures do not reach it");
     if dir.join(super::founding::OWN_FILE).exists() {
-        print_field("note", "the keys of the admin, the voter and the treasury need a backup of their own");
+        print_field(
+            "note",
+            "the backup key, and those of the admin, the voter and the treasury, need a backup of their own",
+        );
     }
 
-    // Check the copy, because that is what a restore will use.
-    let mut findings = DataDir::new(args.backup.join(DATA_PART)).check_files()?;
-    if let Some((spec, storage)) = &chain {
-        findings.compare_with_chain(spec, storage);
-    }
     findings.warnings.iter().for_each(|warning| print_field("warning", warning));
     findings.problems.iter().for_each(|problem| print_field("problem", problem));
     match findings.problems.is_empty() {
@@ -143,24 +176,44 @@ pub fn run(args: &BackupArgs) -> Result<(), CliError> {
     }
 }
 
-fn write(dir: &Path, datadir: &DataDir, backup: &Path, head: u64) -> Result<Manifest, CliError> {
+fn write(
+    dir: &Path,
+    datadir: &DataDir,
+    backup: &Path,
+    head: u64,
+    recipients: Option<&Recipients>,
+) -> Result<Manifest, CliError> {
     let copy = DataDir::new(backup.join(DATA_PART));
-    copy_tree(dir, &backup.join(NODE_PART), datadir.root())?;
+    let add = |from: &Path, to: &Path| copy_tree(from, to, datadir.root(), recipients);
+    add(dir, &backup.join(NODE_PART))?;
     create_private_dir(copy.root())?;
     for name in [FORMAT_FILE, GENESIS_FILE, NODE_KEY_FILE] {
-        copy_tree(&datadir.root().join(name), &copy.root().join(name), datadir.root())?;
+        add(&datadir.root().join(name), &copy.root().join(name))?;
     }
-    copy_tree(&datadir.recoveries(), &copy.recoveries(), datadir.root())?;
-    copy_tree(&datadir.sinks(), &copy.sinks(), datadir.root())?;
-    copy_tree(&datadir.agreements(), &copy.agreements(), datadir.root())?;
+    for store in [DataDir::recoveries, DataDir::sinks, DataDir::agreements] {
+        add(&store(datadir), &store(&copy))?;
+    }
     if datadir.private().exists() {
-        Store::backup(&datadir.private(), &copy.private()).map_err(|error| invalid(error.to_string()))?;
+        let visited = Store::visit_files(&datadir.private(), |entry| {
+            let added = match entry {
+                StoreEntry::Directory(name) => create_private_dir(&copy.private().join(name)),
+                StoreEntry::File(name) => add(&datadir.private().join(name), &copy.private().join(name)),
+            };
+            added.map_err(|error| io::Error::other(error.to_string()))
+        });
+        visited.map_err(|error| invalid(error.to_string()))?;
     }
+
     let spec = datadir.read_chain(None)?;
     // If the database has failed, only the version of the genesis block is known.
     let rules = RulesStamp::check_directory(&datadir.database()).ok().flatten();
     let rules = rules.unwrap_or_else(|| RulesStamp::new(&spec, spec.genesis_header()));
-    Manifest::write(backup, spec.genesis_hash(), &rules, head)
+    let mut manifest = Manifest::new(backup, spec.genesis_hash(), &rules, head)?;
+    if let Some(recipients) = recipients {
+        let member = own_file(&NodeDir { dir: dir.to_owned() }).ok().map(|file| file.member.name);
+        manifest.set_encryption(recipients.names(), member);
+    }
+    manifest.write(backup).map(|()| manifest)
 }
 
 /// Returns the data directory that the settings in `dir` name, if a node has run there and it is not `used`.
@@ -180,8 +233,14 @@ fn named_files(config: &NodeConfig) -> impl Iterator<Item = &PathBuf> {
     keys.into_iter().chain(access).chain([&network.nodekey, &gateway.config, &operator.sinks]).flatten()
 }
 
-/// Copies a file or directory if it exists, without sockets, sign states, unfinished files and the data directory.
-pub(super) fn copy_tree(from: &Path, to: &Path, datadir: &Path) -> Result<(), CliError> {
+/// Copies a file or directory if it exists, without sockets, sign states, unfinished files and the data directory. With
+/// `recipients`, it encrypts the files.
+pub(super) fn copy_tree(
+    from: &Path,
+    to: &Path,
+    datadir: &Path,
+    recipients: Option<&Recipients>,
+) -> Result<(), CliError> {
     let is_unfinished = from.extension().is_some_and(|extension| extension == "tmp");
     // Kubernetes keeps the files of a mount in directories such as `..data`, and links to them by their real names.
     let is_internal = from.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".."));
@@ -189,26 +248,37 @@ pub(super) fn copy_tree(from: &Path, to: &Path, datadir: &Path) -> Result<(), Cl
         return Ok(());
     }
     if from.is_file() && !from.ends_with(SIGN_STATE_FILE) {
-        copy_file(from, to)?;
+        let source = match File::open(from) {
+            // A running node has just removed it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            source => source.map_err(CliError::file("read", from))?,
+        };
+        let to = if recipients.is_some() { &to.with_added_extension(ENCRYPTED_EXTENSION) } else { to };
+        copy_file(source, to, recipients)?;
     } else if from.is_dir() && !from.canonicalize().is_ok_and(|dir| dir == datadir) {
         create_private_dir(to)?;
         let mut names = names_in(from)?;
         // The bookmark of agreements must not be newer than the records that it calls finished.
         names.sort_by_cached_key(|name| from.join(name).is_dir());
-        names.iter().try_for_each(|name| copy_tree(&from.join(name), &to.join(name), datadir))?;
+        names.iter().try_for_each(|name| copy_tree(&from.join(name), &to.join(name), datadir, recipients))?;
     }
     Ok(())
 }
 
-/// Copies a file atomically to a new one that only its owner can read.
-fn copy_file(from: &Path, to: &Path) -> Result<(), CliError> {
-    let mut source = File::open(from).map_err(CliError::file("read", from))?;
+/// Writes `source` atomically to a new file that only its owner can read. With `recipients`, it encrypts the contents.
+fn copy_file(mut source: impl Read, to: &Path, recipients: Option<&Recipients>) -> Result<(), CliError> {
     super::write_new(to, |unfinished| {
         // A crash may have left this file. If it cannot be removed, its creation reports that.
         let _ = fs::remove_file(unfinished);
-        let created = File::options().write(true).create_new(true).mode(0o600).open(unfinished);
-        let copied = created.and_then(|mut file| io::copy(&mut source, &mut file).and_then(|_| file.sync_all()));
-        copied.map_err(CliError::file("write", to))
+        let copy = || {
+            let mut file = File::options().write(true).create_new(true).mode(0o600).open(unfinished)?;
+            match recipients {
+                Some(recipients) => recipients.encrypt(source, &mut file)?,
+                None => _ = io::copy(&mut source, &mut file)?,
+            }
+            file.sync_all()
+        };
+        copy().map_err(CliError::file("write", to))
     })
 }
 

@@ -1,8 +1,5 @@
 //! `pervade restore`: puts the files of a backup in place. It never overwrites a file, and can be repeated after a crash.
-use super::{
-    BackupArgs, DATA_PART, NODE_PART, copy_file, invalid,
-    manifest::{Manifest, hash_file},
-};
+use super::{BackupPaths, DATA_PART, NODE_PART, copy_file, invalid, manifest::hash, source::Source};
 use crate::{
     CliError,
     commands::{founding::OWN_FILE, print_field, private::confirm},
@@ -15,14 +12,20 @@ use pervade_node::{
     cluster::{RESTORED_FILE, RESTORING_FILE},
     datadir::DataDir,
 };
-use std::{fs, path::Path};
+use std::{
+    fs::{self, File},
+    path::{Path, PathBuf},
+};
 
 /// Arguments of `pervade restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     /// The backup and the node.
     #[command(flatten)]
-    pub paths: BackupArgs,
+    pub paths: BackupPaths,
+    /// File with the secret key of an encrypted backup [default: NAME-keys/backup-key.txt]
+    #[arg(long, value_name = "FILE")]
+    pub backup_key: Option<PathBuf>,
     /// Confirm that the node is stopped, and that no other machine will run it again
     #[arg(long)]
     pub yes: bool,
@@ -31,23 +34,24 @@ pub struct RestoreArgs {
 /// Runs `pervade restore`.
 ///
 /// # Errors
-/// Returns an error if the backup is damaged, or if the node is running, has a private store or belongs to another
-/// chain or member.
+/// Returns an error if the backup is damaged or needs another key, or if the node is running, has a private store or
+/// belongs to another chain or member.
 pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
-    let BackupArgs { backup, node, .. } = &args.paths;
-    let manifest = Manifest::verify(backup)?;
-    let saved_data = DataDir::checked(backup.join(DATA_PART))?;
+    let BackupPaths { backup, node, .. } = &args.paths;
+    let source = Source::open(backup, args.backup_key.as_deref())?;
+    let manifest = &source.manifest;
+    let saved_data = DataDir::checked(source.outline().join(DATA_PART))?;
     // The directory of the settings has a genesis file too.
     DataDir::checked(&node.dir)?;
     let settings = node.dir.join(CONFIG_FILE);
-    let saved = backup.join(NODE_PART).join(CONFIG_FILE);
+    let saved = source.outline().join(NODE_PART).join(CONFIG_FILE);
     let (_, datadir) = args.paths.settings(if settings.exists() { &settings } else { &saved })?;
 
     // Refuse to mix the backup with the files of another chain or node.
     if datadir.genesis().exists() && datadir.read_chain(None)?.genesis_hash() != manifest.genesis {
         return Err(invalid(format!("belongs to another chain than {}", datadir.root().display())));
     }
-    let member_files = [node.dir.join(OWN_FILE), backup.join(NODE_PART).join(OWN_FILE)].map(fs::read);
+    let member_files = [node.dir.join(OWN_FILE), source.outline().join(NODE_PART).join(OWN_FILE)].map(fs::read);
     if matches!(&member_files, [Ok(own), Ok(copy)] if own != copy) {
         let dir = node.dir.display();
         return Err(invalid(format!("has other keys than {dir}; use this node's backup, or an empty --dir")));
@@ -89,16 +93,18 @@ pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
     let places: [(&Path, &Path); 3] =
         [(&store, &unfinished), (Path::new(DATA_PART), datadir.root()), (Path::new(NODE_PART), &node.dir)];
     // A store gets its version first, so that an interrupted restore can be repeated.
-    let mut files = Vec::from_iter(&manifest.files);
-    files.sort_by_key(|(name, _)| !name.ends_with(FORMAT_FILE));
-    for (name, hash) in files {
+    let mut files = manifest.plain_names();
+    files.sort_by_key(|name| !name.ends_with(FORMAT_FILE));
+    for name in &files {
         let target = places.iter().find_map(|(part, place)| Some(place.join(name.strip_prefix(part).ok()?)));
         let target = target.ok_or_else(|| invalid(format!("has the unknown file {}", name.display())))?;
         if !target.exists() {
             node.create_dir(pervade_host::fs::parent(&target))?;
-            copy_file(&backup.join(name), &target)?;
+            copy_file(source.read(name)?, &target, None)?;
             node.hand_over(&target)?;
-        } else if hash_file(&target).map_err(CliError::file("read", &target))? != *hash {
+        } else if File::open(&target).and_then(hash).map_err(CliError::file("read", &target))?
+            != hash(source.read(name)?).map_err(CliError::file("read", backup.join(name)))?
+        {
             print_field("kept", &format!("{}, which differs from the backup", target.display()));
         }
     }

@@ -2,8 +2,9 @@
 use super::{MEBIBYTE, check_directory, open};
 use crate::{
     CliError,
-    commands::{DataDirArgs, block_on},
+    commands::{DataDirArgs, backup::key, block_on},
     exit::force_exit,
+    node_dir::NodeDir,
 };
 use clap::Args;
 use pervade_formats::CompletedMigration;
@@ -51,6 +52,17 @@ pub(super) fn migrate(args: &DataDirArgs) -> Result<(), CliError> {
 pub(super) fn rehearse(args: &RehearseArgs) -> Result<(), CliError> {
     let original = args.data.datadir()?;
     check_has_database(&original)?;
+    // This is the last step before the release is installed, and the next backup would otherwise be the first to fail.
+    let settings = NodeDir::of_datadir(original.root()).dir;
+    if key::lacks_key(&settings) {
+        let reason = format!(
+            "this release encrypts backups, but the node has no key for that; run `pervade member backup-key --dir {} \
+             --keys DIR`, where DIR is the directory of the admin's key, and rehearse again",
+            settings.display()
+        );
+        return Err(CliError::Argument { name: key::RECIPIENTS_FILE, reason });
+    }
+
     let parent = args.scratch.as_deref().unwrap_or(original.root());
     let scratch = Arc::new(Scratch::create(parent, &original)?);
     let work = || -> Result<_, CliError> {

@@ -1,6 +1,7 @@
 //! A member's keys. The node's directory has only those with which the node signs.
 use crate::{
     CliError,
+    commands::backup,
     node_dir::{NodeDir, create_private_dir},
     testnet::{KEYSTORE_FILE, PASSWORD_FILE, write_key},
 };
@@ -16,8 +17,8 @@ const OFFLINE_ROLES: usize = 3;
 /// The directories of a member's keys.
 #[derive(Debug, Args)]
 pub struct KeyDirs {
-    /// Directory of the keys that the node must not have: those of the admin, the voter and the treasury [default:
-    /// NAME-keys]
+    /// Directory of the keys that the node must not have: those of the admin, the voter and the treasury, and the
+    /// backup key [default: NAME-keys]
     #[arg(long, value_name = "DIR")]
     pub keys: Option<PathBuf>,
     /// The directory of the other keys.
@@ -27,7 +28,18 @@ pub struct KeyDirs {
 
 impl KeyDirs {
     pub(crate) fn offline(&self, name: &str) -> PathBuf {
-        self.keys.clone().unwrap_or_else(|| format!("{name}-keys").into())
+        self.keys.clone().unwrap_or_else(|| default_offline(name))
+    }
+
+    /// Creates the directory of the keys that the node must not have, unless it exists.
+    pub(crate) fn create_offline(&self, offline: &Path) -> Result<(), CliError> {
+        let resolve = |path: &Path| path.canonicalize().map_err(CliError::file("open", path));
+        let place = if offline.exists() { offline } else { pervade_host::fs::parent(offline) };
+        if resolve(place)?.starts_with(resolve(&self.node.dir)?) {
+            let reason = format!("{} is inside the node's directory; choose a place outside it", offline.display());
+            return Err(CliError::Setting { setting: "keys", reason });
+        }
+        if offline.exists() { Ok(()) } else { create_private_dir(offline) }
     }
 
     /// Returns the keystore and the password file of a role.
@@ -44,15 +56,8 @@ impl KeyDirs {
     pub(super) fn create(&self, name: &str) -> Result<[PrivateKeySigner; 6], CliError> {
         let node = &self.node;
         let offline = self.offline(name);
-        let resolve = |path: &Path| path.canonicalize().map_err(CliError::file("open", path));
-        let place = if offline.exists() { offline.as_path() } else { pervade_host::fs::parent(&offline) };
-        if resolve(place)?.starts_with(resolve(&node.dir)?) {
-            let reason = format!("{} is inside the node's directory; choose a place outside it", offline.display());
-            return Err(CliError::Setting { setting: "keys", reason });
-        }
-        if !offline.exists() {
-            create_private_dir(&offline)?;
-        }
+        self.create_offline(&offline)?;
+        backup::key::create(&offline, node)?;
         let open = |files: &[PathBuf; 2]| -> Result<PrivateKeySigner, CliError> {
             if files[0].exists() {
                 return read(files);
@@ -76,6 +81,11 @@ impl KeyDirs {
         }
         Ok((read(&admin)?, others.iter().map(read).collect::<Result<_, _>>()?))
     }
+}
+
+/// Returns the default of [`KeyDirs::keys`] for a member.
+pub(crate) fn default_offline(name: &str) -> PathBuf {
+    format!("{name}-keys").into()
 }
 
 fn read([keystore, password]: &[PathBuf; 2]) -> Result<PrivateKeySigner, CliError> {

@@ -12,6 +12,7 @@ mod second_node;
 mod settings;
 
 pub use keys::KeyDirs;
+pub(super) use keys::default_offline;
 pub use member_file::MemberFile;
 pub(crate) use member_file::{FOUNDERS_FIELD, MEMBER_FILE_SUFFIX};
 pub use second_node::SecondNodeArgs;
@@ -111,7 +112,10 @@ pub(super) fn init(args: &InitArgs) -> Result<(), CliError> {
     print_field("admin", &file.member.admin.to_string());
     print_field("node", file.address());
     print_field("secret", &format!("the node's keys in {}", dirs.node.dir.display()));
-    let offline = format!("the keys of the admin, the voter and the treasury in {}", dirs.offline(name).display());
+    let offline = format!(
+        "the backup key, and those of the admin, the voter and the treasury, in {}",
+        dirs.offline(name).display()
+    );
     print_field("secret", &format!("{offline}. `pervade backup` lacks them, so store them safely, off this host"));
     print_field("next", &format!("send {}, which is public, to the other members", public.display()));
     Ok(())

@@ -3,7 +3,11 @@ use super::{AGENT_KEY, TrustArgs, own_file, print_field, require_unconfigured, t
 use crate::{
     CliError,
     account::{Account, AccountArgs},
-    commands::{address::node_id, backup::copy_tree, checkpoint},
+    commands::{
+        address::node_id,
+        backup::{copy_tree, key::RECIPIENTS_FILE},
+        checkpoint,
+    },
     node_dir::NodeDir,
     testnet::{API_KEYS_FILE, CONFIG_FILE, GENESIS_FILE, NODE_KEY_FILE, check_host, multiaddress},
 };
@@ -67,6 +71,9 @@ pub(in crate::commands) async fn second_node(args: SecondNodeArgs) -> Result<(),
     for name in [AGENT_KEY, [GENESIS_FILE, API_KEYS_FILE]].concat() {
         second.write(name, &read(name)?)?;
     }
+    if first.dir.join(RECIPIENTS_FILE).exists() {
+        second.write(RECIPIENTS_FILE, &read(RECIPIENTS_FILE)?)?;
+    }
     let datadir = settings.get("datadir").and_then(Value::as_str).unwrap_or_default();
     let records = copy_records(&first, &second, Path::new(datadir))?;
     let peer = load_or_create_node_key(&second.dir.join(NODE_KEY_FILE))?.public().to_peer_id().to_string();
@@ -107,7 +114,7 @@ fn copy_records(first: &NodeDir, second: &NodeDir, datadir: &Path) -> Result<Opt
     let is_inside = datadir.components().all(|part| matches!(part, Component::Normal(_)));
     let copy = DataDir::new(second.dir.join(if is_inside { datadir } else { Path::new("data") }));
     second.create_dir(copy.root())?;
-    copy_tree(&source.agreements(), &copy.agreements(), source.root())?;
+    copy_tree(&source.agreements(), &copy.agreements(), source.root(), None)?;
     Ok(Some(copy.agreements()))
 }
 

@@ -9,6 +9,7 @@ use crate::{
     account::{Account, AccountArgs},
     commands::{
         address::{address, node_id},
+        backup,
         founding::{self, InitArgs, JoinArgs, KeyDirs, SecondNodeArgs, TrustArgs},
         prepared,
         roster::{all_members, summary},
@@ -47,6 +48,8 @@ pub enum MemberCommand {
     Trust(TrustArgs),
     /// As a member's admin, prepare and list a second node, which holds every private batch too
     SecondNode(SecondNodeArgs),
+    /// Generate the key to which a node encrypts its backups, unless `member init` has done that
+    BackupKey(KeyDirs),
     /// Replace one of this member's keys, and take every step that keeps the member working
     Rotate(RotationArgs),
     /// List the members with their accounts and nodes
@@ -155,6 +158,7 @@ pub fn run(command: MemberCommand) -> Result<(), CliError> {
             MemberCommand::Activate(args) => Box::pin(activate(&args)).await,
             MemberCommand::Trust(args) => founding::trust(&args),
             MemberCommand::SecondNode(args) => Box::pin(founding::second_node(args)).await,
+            MemberCommand::BackupKey(dirs) => backup::key::run(&dirs),
             MemberCommand::Rotate(args) => rotation::run(&args).await,
             MemberCommand::List(args) => list(&Remote::new(&args.rpc)).await,
             MemberCommand::AddNode(args) => manage(&args.admin, &IGovernance::addNodeCall { node: args.node.0 }).await,

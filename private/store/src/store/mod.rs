@@ -34,6 +34,7 @@ mod stream;
 mod tests;
 mod tombstones;
 
+pub use backup::StoreEntry;
 pub use check::Inventory;
 pub use keys::{EnrolledKeys, key_identity};
 pub use memos::Memo;
@@ -850,6 +851,15 @@ impl Store {
     /// The copy has everything that was stored before the call. The erasures of a stream wait while it is copied.
     pub fn backup(from: &Path, to: &Path) -> Result<(), Error> {
         backup::copy_store(from, to)
+    }
+
+    /// Passes everything that [`Self::backup`] copies to `copy`, in its order and under its locks, for a caller that
+    /// stores the files in its own way.
+    pub fn visit_files(
+        directory: &Path,
+        mut copy: impl FnMut(StoreEntry<'_>) -> std::io::Result<()>,
+    ) -> Result<(), Error> {
+        backup::visit_store(directory, &mut |entry| copy(entry).at(directory))
     }
 
     /// Reads every file of the store in `directory`.

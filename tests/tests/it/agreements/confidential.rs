@@ -114,7 +114,7 @@ pub async fn run(root: &Path, market: &Market, cluster: &mut LocalCluster) -> ey
         responses(rpc, &agreed).await.has_none(&of_agreed)?;
     }
     rival.received().has_none(&of_agreed)?;
-    retailer.read("backup backup --dir node2").await?;
+    retailer.read("backup backup --dir node2 --plain").await?;
     files(&root.join("backup/data/agreements"))?.has_all(&of_agreed[..1])?;
     tokio::join!(rival.leave(), judge.leave());
     for index in cluster.running() {

@@ -355,7 +355,7 @@ async fn restore_from_snapshot(market: &Market, cluster: &mut LocalCluster, lose
     let Market { north, retailer, .. } = market;
     cluster.kill(retailer.index)?;
     fs::remove_dir_all(&retailer.dir)?;
-    north.read("restore backup --dir node2 --yes").await?;
+    north.read(&format!("restore backup --dir node2 --yes --backup-key keys/{}/backup-key.txt", retailer.name)).await?;
     if loses_records {
         fs::remove_dir_all(retailer.dir.join("data/agreements"))?;
     }

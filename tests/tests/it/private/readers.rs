@@ -159,7 +159,7 @@ pub async fn proofs_after_erasure(scene: &Scene) -> eyre::Result<()> {
     );
     retailer.read("verify audit.bundle --from-genesis genesis.json").await?;
 
-    retailer.read(&format!("backup backup --dir node{}", retailer.index)).await?;
+    retailer.read(&format!("backup backup --dir node{} --plain", retailer.index)).await?;
     let mut backup = Haystack::default();
     backup.add_files(&scene.root.join("backup"))?;
     backup.has_all(&device.stored_markers(|_| true))?;

@@ -38,12 +38,14 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
 
     let before = async {
         north.read("backup backup --dir node0").await?;
+        north.read("backup plain --dir node0 --plain").await?;
         honest.publish(broker, [Reading::warm(shipment.slot(2))]).await?;
         north.run(&format!("private erase {} --device {} --yes", scene.north_source.id, erased.id)).await?;
         north.wait_for_output("private status", |text| text.contains("1 of 1 applied")).await.map(drop)
     };
     under_load(scene, Box::pin(before)).await?;
-    files(&root.join("backup"))?.has_all(&erased.stored_markers(|_| true))?;
+    files(&root.join("plain"))?.has_all(&erased.stored_markers(|_| true))?;
+    files(&root.join("backup"))?.has_none(&erased.markers(|_| true))?;
     // Only a reading that the backup or a reader holds can survive.
     wait_for_all(scene, [honest, quiet]).await?;
     cluster.kill(north.index)?;
@@ -52,7 +54,9 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
 
     let outage = async {
         honest.publish(broker, [Reading::cold(shipment.slot(3))]).await?;
-        north.read("restore backup --dir node0 --yes").await?;
+        north
+            .read(&format!("restore backup --dir node0 --yes --backup-key keys/{}/backup-key.txt", north.name))
+            .await?;
         cluster.restart_in_place(north.index).await?;
         wait_until("the restored node to repeat the erasure", async || {
             let history = north.read(&format!("thing history {}", erased.id)).await.unwrap_or_default();
