@@ -24,6 +24,7 @@ use crate::{
     NodeError,
     agreements::check_records,
     cluster::{RESTORED_FILE, RESTORING_FILE, restored_head},
+    lists::check_lists,
     recovery,
     rehearsal::Scratch,
     sinks,
@@ -51,8 +52,9 @@ use rustix::{
     io::Errno,
 };
 use std::{
-    fs::{self, File},
+    fs::{self, DirBuilder, File},
     io,
+    os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -237,6 +239,45 @@ impl DataDir {
         let rules = self.stored_rules().filter(|stored| stored.version > version).unwrap_or(rules);
         RulesStamp::require(&self.database(), version)?;
         write_atomically(&self.root.join(RULES_FILE), rules_text(rules).as_bytes())
+    }
+
+    /// Returns the protocol version for whose activation a store has been migrated, or the latest if there are several.
+    pub fn version_of_formats(&self) -> Option<ProtocolVersion> {
+        let versions = self.stores.iter().filter_map(|store| store.format.migrated_for(&self.path_of(store)));
+        versions.max().map(ProtocolVersion::new)
+    }
+
+    /// Prepares the directory for stores that have been migrated for `version`, so that older releases refuse it.
+    /// Returns the paths that it may have created.
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be written.
+    pub fn admit_migrated_stores(&self, version: ProtocolVersion) -> Result<Vec<PathBuf>, NodeError> {
+        self.require(version)?;
+        // Without a database, a release reads the rules only if this directory exists.
+        fs::create_dir_all(self.txpool()).map_err(NodeError::file("create", self.txpool()))?;
+        pervade_host::fs::sync_parent(&self.txpool()).map_err(NodeError::file("create", self.txpool()))?;
+        let paths = [self.txpool(), self.root.join(RULES_FILE), self.database().join(RULES_FILE)];
+        Ok(paths.into_iter().filter(|path| path.exists()).collect())
+    }
+
+    /// Creates the store of agreements, if it is missing, in the newest format that the chain's version allows. It
+    /// would otherwise lack checksums until the second start. Call this before the store is opened.
+    pub(crate) fn prepare_agreements(&self, spec: &ChainSpec) -> Result<(), NodeError> {
+        let directory = self.agreements();
+        let format = pervade_agreement_agent::FORMAT;
+        if !directory.exists() {
+            let created = DirBuilder::new().mode(0o700).create(&directory);
+            let created = created.and_then(|()| pervade_host::fs::sync_parent(&directory));
+            created.map_err(NodeError::file("create", &directory))?;
+
+            let active = self.required_version(spec)?.get();
+            if let Some(last) = format.due(&directory, active)?.last() {
+                self.require(ProtocolVersion::new(last.protocol_version))?;
+                format.migrate(&directory, active)?;
+            }
+        }
+        Ok(())
     }
 
     /// Fails if a store is half converted, because it cannot be read or copied then.
@@ -439,7 +480,9 @@ impl DataDir {
     fn create(&self) -> io::Result<()> {
         fs::create_dir_all(self.database())?;
         if self.stored_rules().is_none() {
-            pervade_host::fs::replace(&self.root.join(RULES_FILE), rules_text(Rules::V3).as_bytes())?;
+            // The file may have been lost after a migration.
+            let rules = self.version_of_formats().and_then(Rules::for_version).unwrap_or(Rules::V3);
+            pervade_host::fs::replace(&self.root.join(RULES_FILE), rules_text(rules).as_bytes())?;
         }
         fs::create_dir_all(self.txpool())?;
         File::open(&self.root)?.sync_all()?;
@@ -527,6 +570,7 @@ impl DataDir {
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
         problems.extend(self.check_restore_finished().err().map(|error| error.to_string()));
         problems.extend(restored_head(self.root()).err().map(|error| error.to_string()));
+        problems.extend(check_lists(&self.lists()));
         problems.extend(check_address_book(&self.peers()).err().map(|error| error.to_string()));
 
         if self.gateway().exists() {

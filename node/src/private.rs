@@ -83,6 +83,7 @@ impl PrivateSetup {
             gas_budget: private.gas_budget,
         };
 
+        datadir.prepare_agreements(spec)?;
         let agreements = set_up_agent(config, datadir, storage, key.as_ref())?;
         let mut agent_accounts = Vec::from_iter(account.clone());
         if let Role::Member { key: Some(key) } = role {

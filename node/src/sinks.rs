@@ -17,6 +17,7 @@ use pervade_client::{
     rpc::decode_response,
     rpc_types::{ARCHIVE_SINK, SinkProblem, SinkReport, SinkStatus, check_sink_name},
 };
+use pervade_formats::checked_json;
 use pervade_rpc::{LocalCalls, SinkRegistry};
 use pervade_sinks::{NodeClient, Sink, read_sinks_file};
 use pervade_storage::{BlockHold, Holder, Storage};
@@ -33,12 +34,13 @@ use tokio::task::{JoinHandle, JoinSet};
 
 /// The maximum number of sinks that a node keeps track of, in addition to the archive.
 const SINKS_MAX: usize = 64;
+const POSITIONS_FILE: &str = "positions.json";
 const FILE_VERSION: u32 = 1;
 /// What an operator does about unreadable positions.
 const REMEDY: &str = "delete it, and run the node without --history.chain and --history.days until `pervade status` \
                       lists every sink again";
 
-/// The contents of `positions.json`.
+/// The contents of [`POSITIONS_FILE`].
 #[derive(Serialize, Deserialize)]
 struct PositionsFile {
     version: u32,
@@ -81,6 +83,10 @@ impl SinkPositions {
             }
             stored => stored?,
         };
+        // The positions of sinks that stay down would otherwise never get a checksum.
+        let path = directory.join(POSITIONS_FILE);
+        checked_json::add_to_file(&path).map_err(NodeError::file("write", &path))?;
+
         let position = |(name, next_block)| (name, Position { next_block, problem: None, reported: Instant::now() });
         let sinks = Mutex::new(stored.clone().into_iter().map(position).collect());
         let lacks_archive = history.days.is_some() && !stored.contains_key(ARCHIVE_SINK);
@@ -113,9 +119,11 @@ impl SinkPositions {
     }
 
     fn save(&self, sinks: BTreeMap<String, Option<u64>>) -> Result<(), NodeError> {
-        let bytes = serde_json::to_vec(&PositionsFile { version: FILE_VERSION, sinks }).unwrap_or_default();
+        let path = self.directory.join(POSITIONS_FILE);
+        let bytes = checked_json::encode(&PositionsFile { version: FILE_VERSION, sinks });
+        let bytes = bytes.map_err(NodeError::file("write", &path))?;
         fs::create_dir_all(&self.directory).map_err(NodeError::file("create", &self.directory))?;
-        write_atomically(&self.directory.join("positions.json"), &bytes)
+        write_atomically(&path, &bytes)
     }
 
     fn apply(&self, report: &SinkReport) -> Result<(), String> {
@@ -223,14 +231,17 @@ pub fn stored_holds(directory: &Path, first: u64) -> Result<Vec<(Holder, BlockHo
 }
 
 fn read_positions(directory: &Path) -> Result<BTreeMap<String, Option<u64>>, NodeError> {
-    let path = directory.join("positions.json");
-    let stored = match fs::read(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
-        read => read.and_then(|bytes| match serde_json::from_slice(&bytes) {
-            Ok(PositionsFile { version: FILE_VERSION, sinks }) => Ok(sinks),
-            Ok(PositionsFile { version, .. }) => Err(io::Error::other(format!("unknown version {version}; {REMEDY}"))),
-            Err(error) => Err(io::Error::new(io::ErrorKind::InvalidData, format!("it is damaged ({error}); {REMEDY}"))),
-        }),
+    let path = directory.join(POSITIONS_FILE);
+    let stored = match checked_json::read(&path) {
+        Ok(None) => Ok(BTreeMap::new()),
+        Ok(Some(PositionsFile { version: FILE_VERSION, sinks })) => Ok(sinks),
+        Ok(Some(PositionsFile { version, .. })) => {
+            Err(io::Error::other(format!("unknown version {version}; {REMEDY}")))
+        }
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            Err(io::Error::new(error.kind(), format!("it is damaged ({error}); {REMEDY}")))
+        }
+        Err(error) => Err(error),
     };
     stored.map_err(NodeError::file("read", path))
 }

@@ -9,8 +9,6 @@ pub const DATA_DIRECTORY: Format = Format::new("data directory", 1, &[]);
 pub const TXPOOL: Format = Format::new("transaction pool", 1, &[]);
 /// The format of the sign state and the write-ahead log, in a node or a remote signer.
 pub const SIGN_STATE: Format = Format::new("sign state", 1, &[]).with_lock_file(SIGNER_LOCK_FILE);
-/// The format of the items, bills, logs and leases of agreements, and of their agent's bookmark.
-pub const AGREEMENTS: Format = Format::new("store of agreements", 1, &[]);
 /// The format of the positions of sinks, and of the cursors of those that run inside the node.
 pub const SINKS: Format = Format::new("store of sinks", 1, &[]);
 
@@ -35,7 +33,7 @@ pub const STORES: &[StoreLocation] = &[
     StoreLocation { directory: "txpool", format: TXPOOL, is_optional: false },
     StoreLocation { directory: "consensus", format: SIGN_STATE, is_optional: false },
     StoreLocation { directory: "private", format: pervade_private_store::FORMAT, is_optional: true },
-    StoreLocation { directory: "agreements", format: AGREEMENTS, is_optional: false },
+    StoreLocation { directory: "agreements", format: pervade_agreement_agent::FORMAT, is_optional: false },
     StoreLocation { directory: "gateway", format: pervade_journal::FORMAT, is_optional: true },
     StoreLocation { directory: "sinks", format: SINKS, is_optional: false },
 ];

@@ -3,10 +3,10 @@
 //! The state shows only the parties of an agreement, and the offer with all roles can be pruned. After a restart or a
 //! restore, this note tells the agreements that are known not to matter from those that are not known yet.
 use alloy_primitives::Address;
+use pervade_formats::checked_json;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
-    fs,
     io::{self, ErrorKind},
     path::Path,
 };
@@ -34,13 +34,13 @@ pub(crate) struct Bookmark {
 impl Bookmark {
     /// Reads the note in the directory of the records, if there is one.
     pub(crate) fn read(directory: &Path) -> io::Result<Option<Self>> {
-        match fs::read(directory.join(BOOKMARK_FILE)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            bytes => serde_json::from_slice(&bytes?).map(Some).map_err(|error| {
-                let reason = format!("{BOOKMARK_FILE} is damaged ({error}); restore it from a backup, or delete it");
-                io::Error::new(ErrorKind::InvalidData, reason)
-            }),
-        }
+        checked_json::read(&directory.join(BOOKMARK_FILE)).map_err(|error| {
+            if error.kind() != ErrorKind::InvalidData {
+                return error;
+            }
+            let reason = format!("{BOOKMARK_FILE} is damaged ({error}); restore it from a backup, or delete it");
+            io::Error::new(ErrorKind::InvalidData, reason)
+        })
     }
 
     /// Returns whether an agreement may still need work, or `None` if the note was made for other accounts.
@@ -78,6 +78,7 @@ pub fn needed_block(directory: &Path) -> io::Result<Option<u64>> {
 mod tests {
     use super::*;
     use crate::RecordStore;
+    use std::fs;
 
     #[test]
     fn the_note_outlasts_the_node_and_applies_only_to_the_same_accounts() {

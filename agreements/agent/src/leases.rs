@@ -1,12 +1,13 @@
 //! Leases, which limit the time for which the node keeps the records of an offer. Records without one stay.
+use crate::verify::names_in;
 use alloy_primitives::B256;
 use pervade_contracts::agreements::Phase;
+use pervade_formats::checked_json;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
-    fs,
     io::{self, ErrorKind},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 /// The time for which an arbiter keeps what it has ruled on, so that the parties can fetch the bills.
@@ -54,18 +55,21 @@ impl Lease {
     }
 }
 
-/// Reads a directory with one JSON file per lease, which is named after the hash of its offer.
+/// Lists a directory with one file per lease, which is named after the hash of its offer.
+pub(crate) fn files(directory: &Path) -> io::Result<BTreeMap<B256, PathBuf>> {
+    let with_offer = |name: String| Some((name.parse().ok()?, directory.join(name)));
+    Ok(names_in(directory)?.into_iter().filter_map(with_offer).collect())
+}
+
+/// Reads the leases in a directory.
 pub(crate) fn read_all(directory: &Path) -> io::Result<BTreeMap<B256, Lease>> {
-    let entries = match fs::read_dir(directory) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(BTreeMap::new()),
-        entries => entries?,
-    };
     let mut leases = BTreeMap::new();
-    for entry in entries {
-        let entry = entry?;
-        // A damaged lease only makes the node keep the records.
-        let lease = serde_json::from_slice::<Lease>(&fs::read(entry.path())?).ok();
-        leases.extend(entry.file_name().to_string_lossy().parse::<B256>().ok().zip(lease));
+    for (offer, file) in files(directory)? {
+        match checked_json::read::<Lease>(&file) {
+            // A damaged lease only makes the node keep the records.
+            Err(error) if error.kind() == ErrorKind::InvalidData => {}
+            lease => leases.extend(lease?.map(|lease| (offer, lease))),
+        }
     }
     Ok(leases)
 }

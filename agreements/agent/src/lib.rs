@@ -29,6 +29,7 @@ mod bookmark;
 mod case;
 mod context;
 mod damage;
+mod format;
 mod leases;
 mod policy;
 mod problems;
@@ -43,6 +44,7 @@ mod verify;
 mod workers;
 
 pub use bookmark::{BOOKMARK_FILE, needed_block};
+pub use format::FORMAT;
 pub use pervade_agreements::SharedRecord;
 pub use risks::describe_metrics;
 pub use run::{AgentSettings, AgentSetup, AgreementAgent};

@@ -3,6 +3,7 @@ use crate::{
     bookmark::{BOOKMARK_FILE, Bookmark},
     context::Context,
     damage::{DamagedRecords, RecordKey},
+    format::{CHECKSUMS, FORMAT},
     leases::{self, Fate, Lease, Purpose, RULING_SECONDS},
     problems::{LISTED_MAX, Problems},
 };
@@ -11,6 +12,8 @@ use parking_lot::Mutex;
 use pervade_agreements::{Agreement, AgreementHost, AgreementRecord, SharedRecord};
 use pervade_billing::Evidence;
 use pervade_contracts::{agreements::Phase, private::day_of};
+use pervade_formats::checked_json;
+use serde::Serialize;
 use std::{
     collections::BTreeMap,
     fs::{self, DirBuilder, File},
@@ -40,6 +43,8 @@ const WRITERS: usize = 32;
 /// The directory with the records, which is created with the first one.
 pub struct RecordStore {
     directory: PathBuf,
+    /// The version of the directory's format.
+    version: u32,
     agent: Option<Address>,
     claims_secret: Option<B256>,
     retained_blocks: Option<u64>,
@@ -64,6 +69,7 @@ pub struct RecordStore {
 impl RecordStore {
     /// Opens the directory. `agent` and `retained_blocks` are what [`AgreementHost`] reports of the node.
     pub fn open(directory: PathBuf, agent: Option<Address>, retained_blocks: Option<u64>) -> io::Result<Self> {
+        let version = FORMAT.check(&directory).map_err(io::Error::other)?;
         let leases = leases::read_all(&directory.join(LEASES))?.into();
         let invoice_blocks = read_invoice_blocks(&directory)?.unwrap_or_default().into();
         let bookmark = Mutex::new(Bookmark::read(&directory)?);
@@ -74,6 +80,7 @@ impl RecordStore {
         }
         Ok(Self {
             directory,
+            version,
             agent,
             claims_secret: None,
             retained_blocks,
@@ -175,7 +182,7 @@ impl RecordStore {
         match lease {
             _ if leases.get(&offer) == lease.as_ref() => {}
             Some(lease) => {
-                self.write(&path, &serde_json::to_vec(&lease)?)?;
+                self.write(&path, &checked_json::encode(&lease)?)?;
                 leases.insert(offer, lease);
             }
             None => {
@@ -239,7 +246,7 @@ impl RecordStore {
         if known.get(&today).is_none_or(|oldest| block < *oldest) {
             let mut blocks = known.clone().split_off(&today.saturating_sub(INVOICE_DAYS));
             blocks.insert(today, block);
-            self.write(&self.directory.join(INVOICE_BLOCKS), &serde_json::to_vec(&blocks)?)?;
+            self.write_note(INVOICE_BLOCKS, &blocks)?;
             *known = blocks;
         }
         Ok(())
@@ -269,10 +276,17 @@ impl RecordStore {
     pub(crate) fn set_bookmark(&self, bookmark: Bookmark) -> io::Result<()> {
         let mut known = self.bookmark.lock();
         if known.as_ref() != Some(&bookmark) {
-            self.write(&self.directory.join(BOOKMARK_FILE), &serde_json::to_vec(&bookmark)?)?;
+            self.write_note(BOOKMARK_FILE, &bookmark)?;
             *known = Some(bookmark);
         }
         Ok(())
+    }
+
+    /// Replaces the bookmark or the blocks for invoices, with a checksum if the format has one.
+    fn write_note(&self, name: &str, note: &impl Serialize) -> io::Result<()> {
+        let has_checksum = self.version >= CHECKSUMS.version;
+        let bytes = if has_checksum { checked_json::encode(note)? } else { serde_json::to_vec(note)? };
+        self.write(&self.directory.join(name), &bytes)
     }
 
     fn writer_of(&self, directory: &Path) -> &Mutex<()> {
@@ -312,9 +326,9 @@ fn describe_damage(key: RecordKey) -> String {
 
 /// Reads the blocks for invoices, or returns `None` if their file is damaged.
 pub(crate) fn read_invoice_blocks(directory: &Path) -> io::Result<Option<BTreeMap<u32, u64>>> {
-    match fs::read(directory.join(INVOICE_BLOCKS)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Some(BTreeMap::new())),
-        bytes => Ok(serde_json::from_slice(&bytes?).ok()),
+    match checked_json::read(&directory.join(INVOICE_BLOCKS)) {
+        Err(error) if error.kind() == ErrorKind::InvalidData => Ok(None),
+        blocks => Ok(Some(blocks?.unwrap_or_default())),
     }
 }
 

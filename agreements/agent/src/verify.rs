@@ -2,11 +2,12 @@
 use crate::{
     RecordStore,
     bookmark::Bookmark,
-    leases::Lease,
+    leases::{self, Lease},
     store::{INVOICE_BLOCKS, LEASES, read_invoice_blocks},
 };
 use alloy_primitives::B256;
 use pervade_agreements::{AgreementRecord, Agreements};
+use pervade_formats::checked_json;
 use std::{
     fs,
     io::{self, ErrorKind},
@@ -23,11 +24,12 @@ pub fn check_notes(directory: &Path) -> io::Result<Vec<String>> {
     if read_invoice_blocks(directory)?.is_none() {
         problems.push(format!("agreements/{INVOICE_BLOCKS} is damaged; start the node, which replaces it"));
     }
-    let leases = directory.join(LEASES);
-    for name in names_in(&leases)?.into_iter().filter(|name| name.parse::<B256>().is_ok()) {
-        if serde_json::from_slice::<Lease>(&fs::read(leases.join(&name))?).is_err() {
-            problems
-                .push(format!("agreements/{LEASES}/{name} is damaged; delete it, which only keeps the offer's files"));
+    for (offer, file) in leases::files(&directory.join(LEASES))? {
+        match checked_json::read::<Lease>(&file) {
+            Err(error) if error.kind() == ErrorKind::InvalidData => problems.push(format!(
+                "agreements/{LEASES}/{offer:x} is damaged; delete it, which only keeps the offer's files"
+            )),
+            lease => _ = lease?,
         }
     }
     Ok(problems)
@@ -68,7 +70,7 @@ fn record_named(name: &str) -> Option<AgreementRecord> {
 }
 
 /// Returns the names in a directory, which need not exist.
-fn names_in(directory: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
     match fs::read_dir(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
         entries => entries?.map(|entry| entry.map(|it| it.file_name().to_string_lossy().into_owned())).collect(),

@@ -30,9 +30,11 @@ const QUESTIONS: [&str; 5] = [
     "thing history urn:example:public",
     "thing history urn:example:private",
 ];
-/// The files whose format has no checksum and no hash on chain. A changed digit can go unnoticed, so they are only cut.
-const UNCHECKED: [&str; 5] =
-    ["genesis.json", "lists.json", "sinks/positions.json", "agreements/bookmark.json", "agreements/invoice-blocks"];
+/// The file without a checksum. The hash of the genesis block does not cover all of its bytes, so it is only cut.
+const UNCHECKED: &str = "genesis.json";
+/// The small files in which the check must find any damage.
+const CHECKSUMMED: [&str; 4] =
+    ["lists.json", "sinks/positions.json", "agreements/bookmark.json", "agreements/invoice-blocks"];
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
 
 fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
@@ -198,7 +200,7 @@ enum Remedy {
 impl Remedy {
     fn of(file: &str) -> Self {
         match file.split('/').collect::<Vec<_>>()[..] {
-            ["agreements", "bookmark.json"] => Self::Delete,
+            ["agreements", "bookmark.json" | "FORMAT"] => Self::Delete,
             ["agreements", _, "items"] | ["genesis.json"] => Self::RestoreFile,
             ["agreements", _, _] => Self::Wait,
             ["agreements", "invoice-blocks"] | ["sinks", "positions.json"] | ["lists.json" | "rules"] => Self::Start,
@@ -212,6 +214,7 @@ impl Remedy {
 /// Returns whether a message names a file, or the store that must be replaced with it.
 fn names(message: &str, file: &str) -> bool {
     let phrases: &[&str] = match file.split('/').next().unwrap() {
+        "agreements" if file.ends_with("FORMAT") => &["store of agreements"],
         "db" => &["data/db", "\"db\" subdirectory"],
         "gateway" => &["data/gateway", "gateway: the journal"],
         // The last batch of a file counts as never received, as after a power loss.
@@ -227,7 +230,7 @@ fn damage_and_repair(site: &Site, file: &str, expected: &[String], random: &mut 
     site.copy("intact", "data");
     let mut bytes = fs::read(site.path(&path)).unwrap();
     let offset = random.random_range(0..bytes.len());
-    let is_cut = UNCHECKED.contains(&file) || random.random();
+    let is_cut = file == UNCHECKED || random.random();
     if is_cut {
         // Trailing white space is no loss.
         bytes.truncate(offset / 2);
@@ -239,7 +242,8 @@ fn damage_and_repair(site: &Site, file: &str, expected: &[String], random: &mut 
 
     let findings = site.findings();
     assert!(findings.as_ref().is_none_or(|findings| names(findings, file)), "{findings:?}");
-    assert!(findings.is_some() || !(is_cut && file.starts_with("agreements/")), "the check has missed it");
+    let must_find = CHECKSUMMED.contains(&file) || (is_cut && file.starts_with("agreements/"));
+    assert!(findings.is_some() || !must_find, "the check has missed it");
     let mut is_noticed = findings.is_some();
     match site.start() {
         Ok(node) => {
@@ -297,7 +301,7 @@ async fn damage_each(is_chosen: impl Fn(&str) -> bool) {
 
 #[tokio::test]
 async fn long_no_answer_hides_a_damaged_file_of_agreements_or_sinks() {
-    damage_each(|file| file.starts_with("agreements/") || file.starts_with("sinks/")).await;
+    damage_each(|file| file.starts_with("agreements/") || CHECKSUMMED.contains(&file)).await;
 }
 
 #[tokio::test]

@@ -112,6 +112,24 @@ fn early_migration_shuts_older_releases_out_first_and_resumes_at_the_next_openin
 }
 
 #[test]
+fn restore_of_a_migrated_store_shuts_older_releases_out() {
+    let root = network();
+    let dir = root.path();
+    let rules_of = |node: &str| fs::read_to_string(dir.join(node).join("data/rules")).ok();
+    succeed(dir, "restore backup --dir unmigrated --yes");
+    assert_eq!(rules_of("unmigrated"), None);
+
+    fs::create_dir(dir.join(DATA).join("agreements")).unwrap();
+    assert!(succeed(dir, &format!("datadir migrate --datadir {DATA}")).contains("newest format"));
+    succeed(dir, "backup later --dir devnet/node0");
+    succeed(dir, "restore later --dir migrated --yes --backup-key devnet/keys/member0/backup-key.txt");
+    assert_eq!(fs::read_to_string(dir.join("migrated/data/agreements/FORMAT")).unwrap(), "2\n");
+    assert_eq!(rules_of("migrated"), Some(format!("{}\n", Rules::V4.digest())));
+    // Release 0.4.0 reads that file only in a directory that has a pool.
+    assert!(dir.join("migrated/data/txpool").is_dir());
+}
+
+#[test]
 fn rehearsal_runs_all_migrations_on_a_private_copy_and_removes_it() {
     let (root, datadir) = outdated(ONE_WAITS);
     let before = hashes(root.path());

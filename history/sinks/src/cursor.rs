@@ -79,8 +79,9 @@ impl Cursor {
         self.delayed.values().fold(self.next.block, |block, from| block.min(from.block))
     }
 
-    /// Checks a stored cursor for damage that would skip events. It has no checksum, but it names its block twice, and
-    /// the node checks the hash of `last_block`. The operator has asked to skip everything before `wanted_start`.
+    /// Checks a stored cursor for damage that would skip events, because one in a database or from release 0.4.0 has no
+    /// checksum. It names its block twice, and the node checks the hash of `last_block`. The operator has asked to skip
+    /// everything before `wanted_start`.
     ///
     /// # Errors
     /// Returns what is wrong.

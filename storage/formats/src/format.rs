@@ -152,6 +152,13 @@ impl Format {
         Ok(&self.migrations[completed as usize..])
     }
 
+    /// Returns the protocol version of the last migration that the store in `directory` has begun, unless it has begun
+    /// none or its version is unreadable.
+    pub fn migrated_for(&self, directory: &Path) -> Option<u16> {
+        let number = self.read(directory).ok()?.number;
+        self.migrations.iter().find(|migration| migration.version == number).map(|it| it.protocol_version)
+    }
+
     /// Returns the pending migrations that no longer wait if the chain has the protocol version `active`.
     ///
     /// # Errors

@@ -18,12 +18,16 @@
 //!
 //! # Changing a format
 //! Add a [`Migration`] to the store's [`Format`], and name the newest protocol version. Until the migration has run, the
-//! store must read and write the version that [`Format::check`] returns. A new store starts at the oldest version.
+//! store must read and write the version that [`Format::check`] returns. A new store starts at the oldest version,
+//! unless its owner migrates it while it is empty.
+//!
+//! [`checked_json`] is the one format of the small files that the stores replace as a whole.
 //!
 //! # Non-goals
 //! This crate does not know the contents of any store, and never converts one back.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+pub mod checked_json;
 mod error;
 mod format;
 

@@ -84,6 +84,11 @@ pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
         node.hand_over(&marker)?;
     }
 
+    // An older release does not read the version of every store, and must not start on those that follow.
+    if let Some(version) = saved_data.version_of_formats() {
+        datadir.admit_migrated_stores(version)?.iter().try_for_each(|path| node.hand_over(path))?;
+    }
+
     // The node must never open a part of the private store.
     let store = DataDir::new(DATA_PART).private();
     let unfinished = datadir.unfinished_private();

@@ -1,13 +1,14 @@
 //! The file in which a sink keeps its position if the target cannot.
 //!
 //! ```text
-//! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000 #11:0x…"}
+//! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000 #11:0x…","crc32c":"…"}
 //! ```
 //!
 //! A second file, with the added extension `.omitted`, has the ID of each event that the target has refused, one per line.
 use super::other_chain;
 use crate::{Batch, Cursor, EventId, SinkError};
 use alloy_primitives::B256;
+use pervade_formats::checked_json;
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File},
@@ -106,23 +107,22 @@ impl CursorFile {
 /// # Errors
 /// Returns an error if the file is unreadable or belongs to another chain.
 pub fn read_cursor(path: &Path, genesis_hash: B256) -> Result<Option<Cursor>, SinkError> {
-    Ok(match fs::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        bytes => {
-            let bytes = bytes.map_err(SinkError::file(path))?;
-            let damaged = |reason: String| unusable_cursor(path, &format!("the cursor is damaged: {reason}"));
-            let contents: Contents = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
-            if contents.version != VERSION {
-                let reason = format!("version {} needs a newer release, unless the file is damaged", contents.version);
-                return Err(unusable_cursor(path, &reason));
-            }
-            if contents.genesis_hash != genesis_hash {
-                let reason = other_chain(&contents.genesis_hash.to_string(), genesis_hash).detail;
-                return Err(unusable_cursor(path, &reason));
-            }
-            Some(contents.next.parse::<Cursor>().map_err(damaged)?)
-        }
-    })
+    let damaged = |reason: String| unusable_cursor(path, &format!("the cursor is damaged: {reason}"));
+    let contents = match checked_json::read::<Contents>(path) {
+        Ok(Some(contents)) => contents,
+        Ok(None) => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(damaged(error.to_string())),
+        Err(error) => return Err(SinkError::file(path)(error)),
+    };
+    if contents.version != VERSION {
+        let reason = format!("version {} needs a newer release, unless the file is damaged", contents.version);
+        return Err(unusable_cursor(path, &reason));
+    }
+    if contents.genesis_hash != genesis_hash {
+        let reason = other_chain(&contents.genesis_hash.to_string(), genesis_hash).detail;
+        return Err(unusable_cursor(path, &reason));
+    }
+    contents.next.parse().map(Some).map_err(damaged)
 }
 
 /// Returns the error for a cursor file from which a sink cannot continue.
@@ -145,7 +145,7 @@ fn append(path: &Path, line: &str) -> io::Result<()> {
 }
 
 fn write(path: &Path, contents: &Contents) -> io::Result<()> {
-    pervade_host::fs::replace(path, &serde_json::to_vec(contents)?)
+    pervade_host::fs::replace(path, &checked_json::encode(contents)?)
 }
 
 #[cfg(test)]
@@ -198,12 +198,20 @@ mod tests {
         file.save(EventId::start_of(12).into()).await.unwrap();
         let golden =
             format!(r#"{{"version":1,"genesisHash":"{}","next":"000000000012-000000-0000000-00000"}}"#, B256::ZERO);
-        assert_eq!(fs::read_to_string(&path).unwrap(), golden);
+        assert_eq!(fs::read(&path).unwrap(), checked_json::with_checksum(golden.as_bytes()));
         let error = |chain| CursorFile::open(&path, chain).unwrap_err().detail;
         assert!(error(B256::ZERO).contains("another sink"));
         drop(file);
         assert_eq!(CursorFile::open(&path, B256::ZERO).unwrap().next(), Some(EventId::start_of(12).into()));
         assert!(error(B256::repeat_byte(1)).contains("belongs to the chain"));
+
+        // Release 0.4.0 wrote no checksum, so the same changed digit passes in its file.
+        let move_on = |text: &str| fs::write(&path, text.replace("0012-", "0013-")).unwrap();
+        move_on(&fs::read_to_string(&path).unwrap());
+        assert!(error(B256::ZERO).contains("erp.cursor: the cursor is damaged: the checksum"));
+        move_on(&golden);
+        assert_eq!(CursorFile::open(&path, B256::ZERO).unwrap().next(), Some(EventId::start_of(13).into()));
+
         fs::write(&path, "").unwrap();
         assert!(error(B256::ZERO).contains("erp.cursor"), "a damaged file must not restart the sink");
     }
