@@ -265,12 +265,11 @@ fn long_corruption_in_any_store_fails_the_check_and_a_query_counts_it() {
     }
     assert!(succeed(dir, CHECK).contains("no problem found"));
     while_absent(&data.join("gateway/journal.redb"), || fail(dir, CHECK, "gateway/journal.redb is missing"));
-    for file in ["consensus/signed", "gateway/journal.log"] {
-        while_absent(&data.join(file), || {
-            let printed = succeed(dir, CHECK);
-            assert!(printed.contains(&format!("{file} is absent")) && !printed.contains("no problem"), "{printed}");
-        });
-    }
+    while_absent(&data.join("gateway/journal.log"), || fail(dir, CHECK, "gateway/journal.log is truncated"));
+    while_absent(&data.join("consensus/signed"), || {
+        let printed = succeed(dir, CHECK);
+        assert!(printed.contains("consensus/signed is absent") && !printed.contains("no problem"), "{printed}");
+    });
     for (file, offset, reason) in [
         ("private/FORMAT", 9, "FORMAT is corrupt"),
         ("txpool/transactions.journal", 20, "transactions.journal"),

@@ -37,6 +37,7 @@ mod medium;
 mod private;
 mod sealed;
 mod spans;
+mod synced_end;
 mod table;
 pub mod test_utils;
 mod transaction;

@@ -7,13 +7,13 @@
 //!
 //! A chunk starts on a page of its own, so a torn write cannot damage an earlier one. A checkpoint chooses a new salt,
 //! which invalidates all chunks, and the file is then overwritten from its start.
-use super::{JournalError, medium::Medium};
+use super::{JournalError, medium::Medium, synced_end::SyncedEnd};
 
 /// The unit in which the log is written.
 pub(super) const PAGE_BYTES: usize = 4_096;
 const HEADER_BYTES: usize = 16;
 const CORRUPT: JournalError = JournalError::Corrupt("log");
-static CRC: crc::Crc<u32, crc::Table<16>> = crc::Crc::<u32, crc::Table<16>>::new(&crc::CRC_32_ISCSI);
+pub(super) static CRC: crc::Crc<u32, crc::Table<16>> = crc::Crc::<u32, crc::Table<16>>::new(&crc::CRC_32_ISCSI);
 
 /// The insertion, replacement or deletion of a row.
 #[derive(Debug, Clone, Copy)]
@@ -62,10 +62,12 @@ pub(super) struct Log {
 
 impl Log {
     /// Passes the encoded changes since the checkpoint with the given salt to `apply`, including the unsynced ones.
+    /// `noted` is what [`Medium::read_synced_end`] has returned.
     pub(super) fn replay(
         &mut self,
         file: &[u8],
         salt: u64,
+        noted: Option<SyncedEnd>,
         mut apply: impl FnMut(&[u8]) -> Result<(), JournalError>,
     ) -> Result<(), JournalError> {
         let known_end = (salt == self.salt).then_some(self.bytes);
@@ -81,6 +83,10 @@ impl Log {
         if known_end.map_or_else(has_later_chunk, |known_end| known_end != end) {
             return Err(CORRUPT);
         }
+        // A note with another salt is from before the checkpoint.
+        if noted.is_some_and(|noted| noted.salt == salt && noted.bytes > end as u64) {
+            return Err(CORRUPT);
+        }
         self.salt = salt;
         self.bytes = end;
         apply(&self.unsynced)
@@ -94,6 +100,7 @@ impl Log {
         chunk.resize(chunk.len().next_multiple_of(PAGE_BYTES), 0);
         medium.write_log(self.bytes as u64, &chunk)?;
         self.bytes += chunk.len();
+        medium.note_synced_end(SyncedEnd { salt: self.salt, bytes: self.bytes as u64 });
         self.unsynced = Vec::new();
         Ok(())
     }

@@ -5,6 +5,7 @@ use super::{
     keyring::{KEY_BYTES, KeyBytes, Keyring},
     log::{Log, PAGE_BYTES},
     spans::Boot,
+    synced_end::SyncedEnd,
 };
 use pervade_chainspec::Rules;
 use pervade_formats::{FORMAT_FILE, Format, FormatProblem};
@@ -36,6 +37,7 @@ pub const FORMAT: Format = Format::new("gateway's journal", 3, &[])
 
 const DATABASE_FILE: &str = "journal.redb";
 const LOG_FILE: &str = "journal.log";
+const SYNCED_END_FILE: &str = "journal.end";
 const KEYS_FILE: &str = "keys";
 const RESERVE_FILE: &str = "reserve";
 const LOCK_FILE: &str = "lock";
@@ -74,6 +76,12 @@ pub(super) trait Medium: Send {
 
     /// Writes to the log, and makes that durable.
     fn write_log(&mut self, offset: u64, bytes: &[u8]) -> Result<(), JournalError>;
+
+    /// Returns a note that [`Self::note_synced_end`] has stored, if there is one. It need not be the last.
+    fn read_synced_end(&mut self) -> Option<SyncedEnd>;
+
+    /// Notes how far the log is durable, without waiting for the disk.
+    fn note_synced_end(&mut self, end: SyncedEnd);
 
     /// Returns the slots of the keyring in the state that is on the medium.
     fn read_keys(&mut self) -> Result<Vec<u8>, JournalError>;
@@ -149,7 +157,8 @@ fn check_contents(directory: &Path, scratch: &Path) -> Result<(), JournalError> 
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         bytes => bytes,
     };
-    Log::default().replay(&read(LOG_FILE)?, salt, |changes| tables.replay_chunk(changes))?;
+    Log::default()
+        .replay(&read(LOG_FILE)?, salt, read_synced_end(directory), |changes| tables.replay_chunk(changes))?;
     let mut changes = Vec::new();
     let mut keyring = Keyring::new(&read(KEYS_FILE)?);
     Transaction::new(&mut tables, &mut changes, &mut keyring).check_queues()
@@ -175,6 +184,10 @@ pub(super) fn check_lengths(directory: &Path) -> Result<(), JournalError> {
         Some(bytes) if !bytes.is_multiple_of(block_bytes) => damaged(LOG_FILE, "truncated"),
         _ => Ok(()),
     }
+}
+
+fn read_synced_end(directory: &Path) -> Option<SyncedEnd> {
+    SyncedEnd::decode(&fs::read(directory.join(SYNCED_END_FILE)).ok()?)
 }
 
 /// Returns the length of a file, if it exists.
@@ -290,6 +303,17 @@ impl Medium for Directory {
         }
         file.write_all_at(bytes, offset)?;
         Ok(file.sync_data()?)
+    }
+
+    fn read_synced_end(&mut self) -> Option<SyncedEnd> {
+        read_synced_end(&self.path)
+    }
+
+    fn note_synced_end(&mut self, end: SyncedEnd) {
+        let path = self.path.join(SYNCED_END_FILE);
+        let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path);
+        // The commit is durable, and an older note is still true. On a full disk, entries must be able to leave.
+        let _ = file.and_then(|file| file.write_all_at(&end.encode(), 0));
     }
 
     fn read_keys(&mut self) -> Result<Vec<u8>, JournalError> {

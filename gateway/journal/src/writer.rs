@@ -265,7 +265,8 @@ impl Writer {
 
     fn recover(&mut self) -> Result<Tables, JournalError> {
         let (mut tables, salt) = Tables::open(self.medium.open()?)?;
-        self.log.replay(&self.medium.read_log()?, salt, |changes| tables.replay_chunk(changes))?;
+        let noted = self.medium.read_synced_end();
+        self.log.replay(&self.medium.read_log()?, salt, noted, |changes| tables.replay_chunk(changes))?;
         self.keyring = Keyring::new(&self.medium.read_keys()?);
         self.is_reopened = true;
         Ok(tables)

@@ -4,6 +4,7 @@ use crate::{
     keyring::KeyBytes,
     medium::{Medium, Pacing},
     spans::Boot,
+    synced_end::SyncedEnd,
 };
 use parking_lot::Mutex;
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -29,6 +30,7 @@ pub(crate) struct DiskState {
     /// The bytes of the pages that were written.
     pub(crate) written: usize,
     pub(crate) log: Vec<u8>,
+    pub(crate) synced_end: Option<SyncedEnd>,
     /// The slots of the keyring.
     pub(crate) keys: Vec<KeyBytes>,
     rng: StdRng,
@@ -72,6 +74,7 @@ impl Disk {
             syncs: 0,
             written: 0,
             log: Vec::new(),
+            synced_end: None,
             keys,
             rng,
         };
@@ -162,6 +165,14 @@ impl Medium for Disk {
         }
         (state.syncs, state.written) = (state.syncs + 1, state.written + bytes.len());
         Ok(result?)
+    }
+
+    fn read_synced_end(&mut self) -> Option<SyncedEnd> {
+        self.0.lock().synced_end
+    }
+
+    fn note_synced_end(&mut self, end: SyncedEnd) {
+        self.0.lock().synced_end = Some(end);
     }
 
     fn read_keys(&mut self) -> Result<Vec<u8>, JournalError> {

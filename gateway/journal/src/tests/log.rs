@@ -163,6 +163,37 @@ async fn truncated_or_missing_file_is_named_but_a_torn_chunk_is_no_damage() {
     assert!(open().unwrap().all().await.is_empty());
 }
 
+#[tokio::test]
+async fn log_that_has_lost_synced_chunks_at_its_end_is_named() {
+    let root = tempfile::tempdir().unwrap();
+    let directory = &root.path().join("gateway");
+    let open = || Journal::open(directory, 1, ACCOUNT);
+    let check = || Journal::check(directory, &root.path().join("scratch"));
+    let journal = open().unwrap();
+    for _ in 0..3 {
+        journal.push(JournaledMessage::default()).await;
+    }
+    drop(journal);
+
+    // The start and each message have a page of their own.
+    let path = directory.join("journal.log");
+    let whole = std::fs::read(&path).unwrap();
+    assert_eq!(whole.len(), 4 * PAGE_BYTES);
+    let cut = |pages: usize| whole[..pages * PAGE_BYTES].to_vec();
+    let zeroed = [cut(3), vec![0; PAGE_BYTES]].concat();
+    let mut flipped = whole.clone();
+    flipped[3 * PAGE_BYTES + 20] ^= 1;
+    for damaged in [cut(1), cut(2), zeroed, flipped, cut(3)] {
+        std::fs::write(&path, &damaged).unwrap();
+        assert_eq!([damaged_file(check()), damaged_file(open())], [Some("journal.log"); 2]);
+        assert_eq!(std::fs::read(&path).unwrap(), damaged);
+    }
+
+    // The control: without a valid note, as release 0.4.0 leaves a journal, the last message is gone unnoticed.
+    std::fs::write(directory.join("journal.end"), [0; 20]).unwrap();
+    assert_eq!(open().unwrap().all().await.len(), 2);
+}
+
 #[test]
 fn chunk_matches_golden_bytes() {
     let mut disk = Disk::new(0);
@@ -174,6 +205,7 @@ fn chunk_matches_golden_bytes() {
     let mut golden = hex!("0000000000000007 0000000e 340dc745 0c2c 0174016b010176 0174016b00").to_vec();
     golden.resize(PAGE_BYTES, 0);
     assert_eq!(disk.0.lock().log, golden);
+    assert_eq!(disk.0.lock().synced_end.unwrap().encode(), hex!("0000000000000007 0000000000001000 bad5a571"));
 }
 
 #[tokio::test]
