@@ -108,8 +108,8 @@ fn long_restored_validator_has_its_keys_and_does_not_start_the_chain_again() {
     assert!(["signed", "journal", "/db/"].iter().all(|name| !manifest.contains(name)), "{manifest}");
     assert_eq!(fs::metadata(dir.join("backup")).unwrap().permissions().mode() & 0o777, 0o700);
 
-    while_damaged(&dir.join("backup/node/nodekey"), 9, || {
-        fail(dir, "restore backup --dir new --yes", "nodekey is missing or damaged");
+    while_damaged(&dir.join("backup/node/nodekey.age"), 9, || {
+        fail(dir, "restore backup --dir new --yes", "nodekey.age is missing or damaged");
     });
     succeed(dir, "member init a --host 127.0.0.1 --dir other");
     fail(dir, "restore backup --dir other --yes", "has other keys");
@@ -197,7 +197,7 @@ fn restored_development_node_does_not_start_the_chain_again() {
     fs::write(dir.join("a/node.toml"), "datadir = \"data\"\n").unwrap();
     let node = start(dir, "a", "--dev");
     node.wait_until("it serves", || node.is_zero("eth_blockNumber").is_some());
-    succeed(dir, "backup backup --dir a");
+    succeed(dir, "backup backup --dir a --plain");
     succeed(dir, "restore backup --dir new --yes");
     let node = start(dir, "new", "--dev");
     node.wait_until("it stops", || node.log().contains("no peers to sync from"));
@@ -265,12 +265,11 @@ fn long_corruption_in_any_store_fails_the_check_and_a_query_counts_it() {
     }
     assert!(succeed(dir, CHECK).contains("no problem found"));
     while_absent(&data.join("gateway/journal.redb"), || fail(dir, CHECK, "gateway/journal.redb is missing"));
-    for file in ["consensus/signed", "gateway/journal.log"] {
-        while_absent(&data.join(file), || {
-            let printed = succeed(dir, CHECK);
-            assert!(printed.contains(&format!("{file} is absent")) && !printed.contains("no problem"), "{printed}");
-        });
-    }
+    while_absent(&data.join("gateway/journal.log"), || fail(dir, CHECK, "gateway/journal.log is truncated"));
+    while_absent(&data.join("consensus/signed"), || {
+        let printed = succeed(dir, CHECK);
+        assert!(printed.contains("consensus/signed is absent") && !printed.contains("no problem"), "{printed}");
+    });
     for (file, offset, reason) in [
         ("private/FORMAT", 9, "FORMAT is corrupt"),
         ("txpool/transactions.journal", 20, "transactions.journal"),
