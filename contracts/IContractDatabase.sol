@@ -43,10 +43,19 @@ interface IContractDatabase is IPrecompile {
         ResultTooSmall
     }
 
+    /// @notice The reason for InvalidGrowth.
+    enum GrowthFault {
+        /// The table's columns or the new ones are not a list such as "uint8 status, address indexed customer".
+        Unreadable,
+        /// A column has another name, type or position than in the table; keep the columns, and add new ones at the end.
+        ChangedColumn
+    }
+
     event OwnerSet(bytes32 indexed database, address indexed owner);
     event Offered(bytes32 indexed database, address indexed to);
     event WriterSet(bytes32 indexed database, bytes32 indexed table, address indexed account, bool allowed);
     event EventsSet(bytes32 indexed database, Events events);
+    /// @notice Emitted when a table is declared, and whenever it grows.
     event Declared(bytes32 indexed database, bytes32 indexed table, string columns);
     /// @notice Emitted with Events.Keys when a row or series changes. For a series, `key` is the time of the entry in milliseconds.
     event Changed(bytes32 indexed database, bytes32 indexed table, bytes32 indexed key);
@@ -80,6 +89,12 @@ interface IContractDatabase is IPrecompile {
     error NotUnique(uint8 index);
     /// @notice The field of {length} bytes at offset {offset} is invalid. A field must have 1 to 32 bytes and lie within the row.
     error InvalidField(uint256 offset, uint256 length);
+    /// @notice The table cannot grow. {fault}.
+    error InvalidGrowth(GrowthFault fault);
+    /// @notice Index {index} still lacks up to {remaining} rows; call fillIndexes until it returns 0.
+    error IndexNotFilled(uint8 index, uint256 remaining);
+    /// @notice Unique index {index} cannot be filled, because row {key} has the value of a newer row; change or remove one of them.
+    error DuplicateRow(uint8 index, bytes32 key);
     /// @notice The provider is invalid. {fault}.
     error InvalidProvider(ProviderFault fault);
     /// @notice The fetch is invalid. {fault}.
@@ -113,6 +128,16 @@ interface IContractDatabase is IPrecompile {
     /// @param columns A description for tools, such as "uint8 status, address indexed customer, string origin". May be empty.
     function declare(bytes32 database, bytes32 table, string calldata columns, Index[] calldata indexes) external;
     function columnsOf(bytes32 database, bytes32 table) external view returns (string memory columns, Index[] memory indexes);
+    /// @notice Adds columns and indexes to a table, at a cost that does not depend on its rows. A row that lacks a column has the
+    /// value zero, or an empty string. What the table already has is kept, so calling this again has no effect.
+    /// @param columns The table's columns followed by the new ones. Any column may gain `indexed`, `unique` or `sorted`.
+    function grow(bytes32 database, bytes32 table, string calldata columns) external;
+    /// @notice Checks that a table can grow, and makes it grow when the caller accepts the database. The constructor of a contract's
+    /// next version calls this, because it does not own the database yet.
+    function growOnAccept(bytes32 database, bytes32 table, string calldata columns) external;
+    /// @notice Adds up to `limit` older rows to the first index that lacks some. Anyone may call this.
+    /// @return remaining At least the number of rows that the indexes still lack, or 0 if they are complete.
+    function fillIndexes(bytes32 database, bytes32 table, uint256 limit) external returns (uint256 remaining);
     /// @notice Adds a row whose key is the next row number. Row numbers start at 1.
     function add(bytes32 database, bytes32 table, bytes calldata value) external returns (bytes32 key);
     function put(bytes32 database, bytes32 table, bytes32 key, bytes calldata value) external;
@@ -164,6 +189,13 @@ interface IContractDatabase is IPrecompile {
     /// @notice Verifies blocks against a content identifier and returns a byte range of the file.
     /// @param blocks The raw or UnixFS (dag-pb) blocks on the path to the range, in depth-first order.
     function verifyContent(bytes calldata cid, uint64 offset, uint32 length, bytes[] calldata blocks) external view returns (bytes memory data);
+    /// @notice Proves 64 KiB of a raw block that is too large for a transaction. Send its last segment first. An excerpt that ends at a
+    /// proven segment can then stand for the block. Gateways do this for fetchContent.
+    /// @param digest The SHA-256 hash of the block.
+    /// @param segment abi.encodePacked(uint64 blockSize, uint64 offset, bytes32 stateOfSha256, data).
+    function proveSegment(bytes32 digest, bytes calldata segment) external;
+    /// @return offset The start of the first proven segment of a block, or type(uint64).max if there is none.
+    function provenFrom(bytes32 digest) external view returns (uint64 offset);
     /// @notice Verifies an attestation token against a policy and a nonce.
     /// @param evidence An Entity Attestation Token (RFC 9711) in a COSE_Sign1 or COSE_Sign.
     /// @return claims The signed claims in CBOR.

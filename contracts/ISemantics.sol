@@ -50,6 +50,10 @@ interface ISemantics is IPrecompile {
         int256 maximum;
     }
 
+    /// @notice A model that another one extends.
+    /// @param properties The number of its properties, with which those of the other model start.
+    struct Revision { bytes32 model; uint8 properties; }
+
     /// @param subject The thing or asset that the observation describes.
     /// @param number The value of a Number, Bool (0 or 1) or Position.
     /// @param data The value of a Text or Bytes.
@@ -134,6 +138,13 @@ interface ISemantics is IPrecompile {
     /// @return model keccak256(abi.encode(iri, properties)).
     function defineModel(string calldata iri, Property[] calldata properties) external returns (bytes32 model);
     function modelOf(bytes32 model) external view returns (string memory iri, Property[] memory properties);
+    /// @notice Defines the next revision of a model, with further properties. The readings of its mappings also count as those of
+    /// `base`, so triggers and latest values continue. Anyone may extend any model, because `base` itself does not change. Defining the
+    /// same revision again has no effect.
+    /// @return model keccak256(abi.encode(iri, properties, earlier)), with all properties and the result of revisionsOf.
+    function extendModel(bytes32 base, Property[] calldata added) external returns (bytes32 model);
+    /// @return earlier The models that this one extends, oldest first.
+    function revisionsOf(bytes32 model) external view returns (Revision[] memory earlier);
     /// @notice Defines a mapping. Defining the same mapping again has no effect.
     /// @param program A JSON document, as described in docs/reference/mappings.md.
     /// @return mappingId keccak256(abi.encode(model, format, program)).

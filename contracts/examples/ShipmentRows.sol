@@ -34,15 +34,20 @@ library ShipmentRows {
     bytes32 private constant TABLE = "Shipment";
     string private constant COLUMNS = "uint8 status, uint48 changed, uint32 grams, address carrier, address indexed customer, uint64 created, uint128 price, bytes32 origin, bytes32 destination, bytes32 documents";
 
-    /// @notice Returns the table in a database, and declares it if this contract owns the database and the table is missing.
+    /// @notice Returns the table in a database. If this contract owns the database, it declares a missing table.
     /// A contract version that takes over a database without this table calls this in `_onTakeOver`.
+    /// An existing table gains the columns and indexes that it lacks, at once or when this contract takes over the database.
     function tableIn(bytes32 database) internal returns (ShipmentTable table) {
         table = ShipmentTable.wrap(database);
         (string memory columns,) = DATABASE.columnsOf(database, TABLE);
-        if (bytes(columns).length > 0) {
-            require(keccak256(bytes(columns)) == keccak256(bytes(COLUMNS)), "the table has other columns");
-        } else if (DATABASE.ownerOf(database) == address(this)) {
-            table.declare();
+        if (keccak256(bytes(columns)) == keccak256(bytes(COLUMNS))) return table;
+        bool isOwner_ = DATABASE.ownerOf(database) == address(this);
+        if (bytes(columns).length == 0) {
+            if (isOwner_) table.declare();
+        } else if (isOwner_) {
+            DATABASE.grow(database, TABLE, COLUMNS);
+        } else {
+            DATABASE.growOnAccept(database, TABLE, COLUMNS);
         }
     }
 
@@ -214,7 +219,7 @@ library ShipmentRows {
         returns (ShipmentPage memory)
     {
         (bytes32[] memory keys, bytes[] memory values, uint256 next) =
-            DATABASE.find(ShipmentTable.unwrap(table), TABLE, 0, uint160(value), uint160(value), cursor, limit, newestFirst);
+            DATABASE.find(ShipmentTable.unwrap(table), TABLE, _index(table, IContractDatabase.IndexKind.Equal, 31), uint160(value), uint160(value), cursor, limit, newestFirst);
         return _page(keys, values, next);
     }
 
@@ -259,11 +264,18 @@ library ShipmentRows {
         } while (next != 0);
     }
 
+    /// @dev Returns the number of an index, which depends on the order in which the table has gained its indexes.
+    function _index(ShipmentTable table, IContractDatabase.IndexKind kind_, uint256 offset) private view returns (uint8 index_) {
+        (, IContractDatabase.Index[] memory indexes) = DATABASE.columnsOf(ShipmentTable.unwrap(table), TABLE);
+        while (index_ < indexes.length && (indexes[index_].kind != kind_ || indexes[index_].offset != offset)) index_++;
+    }
+
     function _numbers(bytes32[] memory keys) private pure returns (uint256[] memory ids) {
         assembly ("memory-safe") { ids := keys }
     }
 
     function _number(bytes memory value, uint256 offset, uint256 length) private pure returns (uint256 result) {
+        if (offset >= value.length) return 0; // The row is older than the column.
         require(offset + length <= value.length, "the row is shorter than its columns");
         assembly ("memory-safe") { result := shr(sub(256, mul(8, length)), mload(add(add(value, 32), offset))) }
     }

@@ -3,9 +3,11 @@
 //! ```text
 //! uint8 status, address indexed customer, uint64 sorted due, bytes32 unique reference, string origin
 //!
-//! row   the fixed-size columns, concatenated as by abi.encodePacked,
-//!       then each `string` and `bytes` column: a 2-byte length and the data
+//! row   the columns in order: one of a fixed size as by abi.encodePacked,
+//!       and a `string` or `bytes` as a 2-byte length and the data
 //! ```
+//!
+//! A table grows at the end, so an older row ends early. The columns that it lacks have their defaults: zero, or empty.
 use alloc::{
     borrow::ToOwned,
     format,
@@ -31,7 +33,8 @@ pub struct Column {
     pub kind: ColumnKind,
     /// The index on the column.
     pub index: ColumnIndex,
-    /// The byte offset in a row. All `string` and `bytes` columns have the offset at which the first of them starts.
+    /// The byte offset in a row whose `string` and `bytes` columns are empty, plus [`Self::DISPLACED`] if one of those
+    /// comes before this column. The precompile takes it as the offset of a field or an index.
     pub offset: usize,
 }
 
@@ -97,11 +100,14 @@ impl fmt::Display for ColumnsError {
 impl core::error::Error for ColumnsError {}
 
 impl Column {
+    /// The addend that marks an offset which depends on the row. No row is that long.
+    pub const DISPLACED: usize = 0x8000;
+
     /// Parses a comma-separated column declaration.
     ///
     /// # Errors
-    /// Returns an error if a type or name is invalid, a name occurs twice, a fixed-size column follows a dynamic one,
-    /// or a column's type does not support its index.
+    /// Returns an error if a type or name is invalid, a name occurs twice, or a column's type does not support its
+    /// index.
     pub fn parse_all(text: &str) -> Result<Vec<Self>, ColumnsError> {
         let mut columns: Vec<Self> = Vec::new();
         let mut offset = 0usize;
@@ -112,9 +118,6 @@ impl Column {
                 return reject("there are two columns with this name");
             }
             let length = column.kind.bytes();
-            if length.is_some() && columns.last().is_some_and(|last| last.kind.bytes().is_none()) {
-                return reject("fixed-size columns must come before string and bytes columns");
-            }
             match (column.index, length) {
                 (ColumnIndex::None, _) => {}
                 (_, None) => {
@@ -128,7 +131,10 @@ impl Column {
                 _ => {}
             }
             column.offset = offset;
-            offset = offset.saturating_add(length.unwrap_or_default());
+            offset = offset.saturating_add(column.kind.default_bytes());
+            if length.is_none() {
+                offset |= Self::DISPLACED;
+            }
             columns.push(column);
         }
         Ok(columns)
@@ -158,11 +164,15 @@ impl Column {
         Ok(Self { name: name.to_owned(), kind, index, offset: 0 })
     }
 
-    /// Decodes the values of a row. Returns `None` if the row is too short.
+    /// Decodes the values of a row. Returns `None` if the row is empty or ends within a column.
     pub fn read_all(columns: &[Self], row: &[u8]) -> Option<Vec<ColumnValue>> {
         let mut rest = row;
         let mut values = Vec::with_capacity(columns.len());
         for column in columns {
+            if rest.is_empty() && !row.is_empty() {
+                values.push(column.kind.read([0; 32].get(..column.kind.bytes().unwrap_or_default())?));
+                continue;
+            }
             let length = match column.kind.bytes() {
                 Some(length) => length,
                 None => usize::from(u16::from_be_bytes(*take(&mut rest, LENGTH_BYTES)?.first_chunk()?)),
@@ -212,6 +222,11 @@ impl ColumnKind {
         }
     }
 
+    /// Returns the size in bytes of the type's default value in a row.
+    pub fn default_bytes(self) -> usize {
+        self.bytes().unwrap_or(LENGTH_BYTES)
+    }
+
     fn read(self, bytes: &[u8]) -> ColumnValue {
         match self {
             Self::Uint(_) => ColumnValue::Uint(U256::from_be_slice(bytes)),
@@ -232,6 +247,19 @@ fn signed(bytes: &[u8]) -> I256 {
         *target = *byte;
     }
     I256::from_be_bytes(word)
+}
+
+/// Writes the column as it is declared.
+impl fmt::Display for Column {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let index = match self.index {
+            ColumnIndex::None => "",
+            ColumnIndex::Equal => " indexed",
+            ColumnIndex::Unique => " unique",
+            ColumnIndex::Sorted => " sorted",
+        };
+        write!(f, "{}{index} {}", self.kind, self.name)
+    }
 }
 
 impl fmt::Display for ColumnKind {
@@ -260,7 +288,7 @@ mod tests {
     fn decodes_rows_by_their_columns() {
         let columns = Column::parse_all(SHIPMENT).unwrap();
         let offsets: Vec<_> = columns.iter().map(|column| column.offset).collect();
-        assert_eq!(offsets, [0, 1, 21, 23, 25, 25]);
+        assert_eq!(offsets, [0, 1, 21, 23, 25, Column::DISPLACED + 27]);
         assert_eq!(columns[1].index, ColumnIndex::Equal);
         let row = [&[3][..], &[7; 20], &[0xff, 0xfe], b"NO", &[0, 4], b"Oslo", &[0, 0]].concat();
         let expected = vec![
@@ -273,6 +301,19 @@ mod tests {
         ];
         assert_eq!(Column::read_all(&columns, &row), Some(expected));
         assert_eq!(Column::read_all(&columns, &row[..row.len() - 1]), None);
+    }
+
+    #[test]
+    fn an_older_row_has_the_defaults_of_later_columns() {
+        let columns = Column::parse_all("string origin, uint16 grams, bytes note, address carrier").unwrap();
+        let expected = vec![
+            ColumnValue::String("Oslo".into()),
+            ColumnValue::Uint(U256::ZERO),
+            ColumnValue::Bytes(Bytes::new()),
+            ColumnValue::Address(Address::ZERO),
+        ];
+        assert_eq!(Column::read_all(&columns, b"\0\x04Oslo"), Some(expected));
+        assert_eq!(Column::read_all(&columns, b"\0\x04Oslo\0"), None);
     }
 
     #[test]
@@ -290,14 +331,13 @@ mod tests {
             "uint8 A",
             "uint8 a b",
             "uint8 a, uint8 a",
-            "string a, uint8 b",
             "string indexed a",
             "uint72 sorted a",
             "int8 sorted a",
         ] {
             assert!(Column::parse_all(wrong).is_err(), "{wrong:?}");
         }
-        for right in ["uint256 a", "bytes32 indexed a", "uint64 sorted a, bytes b"] {
+        for right in ["uint256 a", "bytes32 indexed a", "uint64 sorted a, bytes b", "string a, uint8 indexed b"] {
             Column::parse_all(right).unwrap();
         }
     }

@@ -34,6 +34,7 @@ pub mod counts;
 mod errors;
 pub mod fleet;
 pub mod limits;
+mod model;
 mod observed;
 pub mod private;
 mod requests;
@@ -48,6 +49,7 @@ pub use abi::{
 };
 pub use columns::{Column, ColumnIndex, ColumnKind, ColumnValue, ColumnsError};
 pub use errors::explain_revert;
+pub use model::ModelDocument;
 pub use pervade_rules::{GasPrices, ProtocolVersion, Rules};
 pub use requests::{RequestEvent, request_event};
 pub use signed::{

@@ -87,7 +87,7 @@ pub use propose::{Proposal, ProposalAttributes, ProposalTransaction, Transaction
 // Types that the queries return.
 pub use pervade_precompiles::{
     database::{DatabaseEntry, DatabasePage, DatabaseRow, EntriesPage, SeriesQuery},
-    semantics::StoredMapping,
+    semantics::{ModelLineage, StoredMapping},
 };
 pub use pervade_semantics::MappingCache;
 pub use queries::{

@@ -30,15 +30,20 @@ library LotRows {
     bytes32 private constant TABLE = "Lot";
     string private constant COLUMNS = "bool open, int16 degrees, bytes4 unique code, uint64 sorted due, string place, bytes note";
 
-    /// @notice Returns the table in a database, and declares it if this contract owns the database and the table is missing.
+    /// @notice Returns the table in a database. If this contract owns the database, it declares a missing table.
     /// A contract version that takes over a database without this table calls this in `_onTakeOver`.
+    /// An existing table gains the columns and indexes that it lacks, at once or when this contract takes over the database.
     function tableIn(bytes32 database) internal returns (LotTable table) {
         table = LotTable.wrap(database);
         (string memory columns,) = DATABASE.columnsOf(database, TABLE);
-        if (bytes(columns).length > 0) {
-            require(keccak256(bytes(columns)) == keccak256(bytes(COLUMNS)), "the table has other columns");
-        } else if (DATABASE.ownerOf(database) == address(this)) {
-            table.declare();
+        if (keccak256(bytes(columns)) == keccak256(bytes(COLUMNS))) return table;
+        bool isOwner_ = DATABASE.ownerOf(database) == address(this);
+        if (bytes(columns).length == 0) {
+            if (isOwner_) table.declare();
+        } else if (isOwner_) {
+            DATABASE.grow(database, TABLE, COLUMNS);
+        } else {
+            DATABASE.growOnAccept(database, TABLE, COLUMNS);
         }
     }
 
@@ -135,7 +140,7 @@ library LotRows {
         returns (LotPage memory)
     {
         (bytes32[] memory keys, bytes[] memory values, uint256 next) =
-            DATABASE.find(LotTable.unwrap(table), TABLE, 0, uint32(value), uint32(value), cursor, limit, newestFirst);
+            DATABASE.find(LotTable.unwrap(table), TABLE, _index(table, IContractDatabase.IndexKind.Unique, 3), uint32(value), uint32(value), cursor, limit, newestFirst);
         return _page(keys, values, next);
     }
 
@@ -145,7 +150,7 @@ library LotRows {
         returns (LotPage memory)
     {
         (bytes32[] memory keys, bytes[] memory values, uint256 next) =
-            DATABASE.find(LotTable.unwrap(table), TABLE, 1, from, to, cursor, limit, newestFirst);
+            DATABASE.find(LotTable.unwrap(table), TABLE, _index(table, IContractDatabase.IndexKind.Sorted, 7), from, to, cursor, limit, newestFirst);
         return _page(keys, values, next);
     }
 
@@ -159,11 +164,9 @@ library LotRows {
         row.code = bytes4(uint32(_number(value, 3, 4)));
         row.due = uint64(_number(value, 7, 8));
         uint256 offset = 15;
-        bytes memory place_ = _part(value, offset);
-        row.place = string(place_);
-        offset += 2 + place_.length;
-        bytes memory note_ = _part(value, offset);
-        row.note = note_;
+        row.place = string(_part(value, offset));
+        offset += 2 + bytes(row.place).length;
+        row.note = _part(value, offset);
     }
 
     function _page(bytes32[] memory keys, bytes[] memory values, uint256 next) private pure returns (LotPage memory page) {
@@ -187,13 +190,21 @@ library LotRows {
         } while (next != 0);
     }
 
+    /// @dev Returns the number of an index, which depends on the order in which the table has gained its indexes.
+    function _index(LotTable table, IContractDatabase.IndexKind kind_, uint256 offset) private view returns (uint8 index_) {
+        (, IContractDatabase.Index[] memory indexes) = DATABASE.columnsOf(LotTable.unwrap(table), TABLE);
+        while (index_ < indexes.length && (indexes[index_].kind != kind_ || indexes[index_].offset != offset)) index_++;
+    }
+
     function _number(bytes memory value, uint256 offset, uint256 length) private pure returns (uint256 result) {
+        if (offset >= value.length) return 0; // The row is older than the column.
         require(offset + length <= value.length, "the row is shorter than its columns");
         assembly ("memory-safe") { result := shr(sub(256, mul(8, length)), mload(add(add(value, 32), offset))) }
     }
 
     function _part(bytes memory value, uint256 offset) private pure returns (bytes memory result) {
         uint256 length = _number(value, offset, 2);
+        if (length == 0) return result;
         require(offset + 2 + length <= value.length, "the row is shorter than its columns");
         result = new bytes(length);
         assembly ("memory-safe") { mcopy(add(result, 32), add(add(value, 34), offset), length) }

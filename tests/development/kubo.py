@@ -13,7 +13,7 @@ from network import Network, free_ports
 from testkit import ROOT, Process, Scope, free_port, is_listening, until
 
 CHUNK_BYTES = 256 * 1024
-CONTENT = random.Random(1).randbytes(2 * CHUNK_BYTES)
+CONTENT = random.Random(1).randbytes(6 * CHUNK_BYTES)
 TOO_LARGE = 5
 
 
@@ -50,6 +50,7 @@ class Files(unittest.TestCase):
         cls.default = cls.kubo.add()
         cls.small = cls.kubo.add("--cid-version=1", "--chunker=size-8192", "--max-file-links=32")
         cls.large = cls.kubo.add("--cid-version=1", "--chunker=size-1048576")
+        cls.wrapped = cls.kubo.add("--cid-version=0", "--raw-leaves=false", "--chunker=size-1048576")
         cls.kubo.start(scope)
 
     def setUp(self):
@@ -77,7 +78,7 @@ class Files(unittest.TestCase):
 
         return until("the file", outcome)
 
-    def test_development_node_reads_files_whose_chunks_fit_into_a_proof(self):
+    def test_development_node_reads_files_with_chunks_of_up_to_one_mebibyte(self):
         # The control: kubo answers the name localhost with a redirect.
         with socket.create_connection(("127.0.0.1", self.kubo.port)) as client:
             client.sendall(b"GET /ipfs/%s HTTP/1.1\r\nHost: localhost:%d\r\n\r\n" % (self.small, self.kubo.port))
@@ -86,7 +87,10 @@ class Files(unittest.TestCase):
         node = Network.dev(self.scope, *self.flags(self.kubo.port))
         self.assertEqual(self.read(node, self.small, 8_150), CONTENT[8_150:8_250])
         self.assertEqual(self.read(node, self.default, CHUNK_BYTES), CONTENT[CHUNK_BYTES : CHUNK_BYTES + 100])
-        self.assertEqual(self.read(node, self.large, 0), TOO_LARGE)
+        # The first read proves segments, the second finds them on chain, and the third spans two chunks.
+        for offset in (100, 2**19 - 50, 2**20 - 50):
+            self.assertEqual(self.read(node, self.large, offset), CONTENT[offset : offset + 100])
+        self.assertEqual(self.read(node, self.wrapped, 0), TOO_LARGE)
 
     def test_devnet_reads_a_file_from_the_second_gateway_while_the_first_searches(self):
         silent = self.scope.enter_context(socket.create_server(("127.0.0.1", 0)))

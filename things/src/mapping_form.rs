@@ -120,7 +120,10 @@ fn chosen_model(chain: &Chain<'_>, name: &str) -> Result<Value> {
         Some(Property { id, iri, kind, unit, exponent, minimum, maximum, is_counter })
     };
     let properties = defined.properties.into_iter().filter_map(property).collect();
-    Ok(model_text(&SemanticModel::from_validated(defined.iri, properties)).parse::<Value>()?)
+    let earlier = chain.read(SEMANTICS_ADDRESS, &ISemantics::revisionsOfCall { model })?.unwrap_or_default();
+    let sizes = earlier.iter().map(|revision| revision.properties.into()).collect();
+    let model = SemanticModel::from_validated(defined.iri, properties).with_earlier_revisions(sizes);
+    Ok(model_text(&model).parse::<Value>()?)
 }
 
 /// Returns a draft, and puts what explains it into `result`.

@@ -2,7 +2,7 @@
 use crate::{
     chain::{Chain, Result},
     description::is_fleet,
-    mapping::MappingDefinition,
+    mapping::{MappingDefinition, ModelCall, ModelStep},
     time::format_time,
 };
 use alloy_primitives::{Address, B256, U256};
@@ -142,12 +142,15 @@ impl<'a> Plan<'a> {
                 return Ok(None);
             }
         };
-        let model = definition.model_id();
-        if self.defined.insert(model)
-            && self.chain.read(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model })?.is_none()
-        {
-            let define = transaction("Define the model", SEMANTICS_ADDRESS, &definition.model_call());
-            self.result.action.transactions.push(define);
+        for ModelStep { id: model, call } in definition.model_steps() {
+            if self.defined.insert(model)
+                && self.chain.read(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model })?.is_none()
+            {
+                self.result.action.transactions.push(match call {
+                    ModelCall::Define(call) => transaction("Define the model", SEMANTICS_ADDRESS, &call),
+                    ModelCall::Extend(call) => transaction("Extend the model", SEMANTICS_ADDRESS, &call),
+                });
+            }
         }
         let id = self.define_mapping(&definition.mapping_call())?;
         self.mappings.insert(id, definition);

@@ -73,7 +73,7 @@ fn context() -> TestContext {
         (GREEDY, Format::AbiEvent, greedy),
     ] {
         let mapping = Arc::new(Mapping::compile(&model, format, program.as_bytes()).unwrap());
-        context.mappings.insert(id, StoredMapping { model: B256::ZERO, mapping, program_bytes: program.len() });
+        context.mappings.insert(id, StoredMapping { model: Default::default(), mapping, program_bytes: program.len() });
     }
     context.bindings.insert((CARRIER, Sealed::SIGNATURE_HASH), SEALED);
     context.bindings.insert((CARRIER, B256::right_padding_from(&sealCall::SELECTOR)), CALLED);

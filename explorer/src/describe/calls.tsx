@@ -69,6 +69,9 @@ const DATABASE_CALLS: CallDescriptions = {
   setWriter: ({ account, allowed }) => <>{allowed ? "Grants" : "Revokes"} write access to a table for <Account address={account} /></>,
   setEvents: () => <>Configures the events of a database</>,
   declare: () => <>Declares the columns of a table</>,
+  grow: () => <>Adds columns or indexes to a table</>,
+  growOnAccept: () => <>Plans new columns or indexes of a table</>,
+  fillIndexes: () => <>Adds older rows to an index</>,
   add: () => <>Adds a row</>,
   put: ({ table, key }) => (table === ABI_TABLE ? <>Submits an ABI for <Account address={`0x${key.slice(26)}`} /></> : <>Writes a row</>),
   setField: () => <>Updates a field of a row</>,
@@ -82,10 +85,12 @@ const DATABASE_CALLS: CallDescriptions = {
   setProvider: ({ thing }) => <>Sets a data provider for <Thing id={thing} /></>,
   fetch: ({ request }) => <>Fetches verified data from <Thing id={request.thing} /></>,
   fetchContent: () => <>Fetches a file by its content identifier</>,
+  proveSegment: () => <>Proves a part of a file</>,
 };
 
 const SEMANTICS_CALLS: CallDescriptions = {
   defineModel: ({ iri }) => <>Defines the model <q>{iri}</q></>,
+  extendModel: () => <>Adds properties to a model</>,
   defineMapping: () => <>Defines a mapping</>,
   record: () => <>Records the observations in a payload</>,
   translate: () => <>Translates a payload</>,

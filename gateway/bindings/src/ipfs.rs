@@ -74,7 +74,7 @@ pub(crate) async fn fetch(context: &BindingContext, range: &ContentRequest) -> R
             Ok(proof) => return Ok(proof),
             Err(failure) if failure.code == FailureCode::TooLarge => {
                 let hint = "a proof has whole chunks; request a range within one chunk, as FileClient.sol does, and \
-                            add the file with chunks of at most 256 KiB";
+                            add the file with chunks of at most 1 MiB";
                 last = Failure { reason: format!("{}; {hint}", failure.reason), ..failure };
             }
             // One gateway's limit must not delay the retry at the others.

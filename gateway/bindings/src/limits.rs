@@ -27,8 +27,8 @@ pub const KEPT_START_BYTES: usize = 1_024;
 pub const UNSETTLED_MAX: usize = 16_384;
 /// The maximum total size of the unsettled messages: 1 KiB for each typical message, or 256 of the largest.
 pub const UNSETTLED_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// The maximum total size of the blocks that prove IPFS content, which must fit into one on-chain report.
-pub const CONTENT_BYTES_MAX: usize = 284 * 1024;
+/// The maximum total size of the blocks that prove IPFS content: two chunks of 1 MiB, and the nodes above them.
+pub const CONTENT_BYTES_MAX: usize = (2 * 1024 + 256) * 1024;
 /// The maximum number of IPFS gateways. They are tried in order within a single attempt.
 pub const IPFS_GATEWAYS_MAX: usize = 8;
 /// The timeout of one attempt, covering DNS lookup, connection and response. The operator may lower it.

@@ -1,6 +1,7 @@
 //! Executes one attempt at a request and converts the device's response into a result for the chain.
 use super::{
     chain::{Aggregation, BUSY, Chain, ContentRange, ThingRequest},
+    content::{ContentProof, ContentSegment, prove},
     limits::{MAPPING_RETRY_DELAYS, REASON_CHARS_MAX},
     message_cache::CachedMessage,
     ownership::ServedRequest,
@@ -59,7 +60,10 @@ pub(crate) enum SelfProof {
         signature: Bytes,
     },
     /// The result proves itself because it consists of blocks that hash to the requested CID.
-    ContentHash,
+    ContentHash {
+        /// The segments that the chain must verify first.
+        segments: Vec<ContentSegment>,
+    },
 }
 
 impl AttemptOutcome {
@@ -121,7 +125,7 @@ pub(crate) async fn attempt(
     handover: Handover,
 ) -> Result<AttemptOutcome, GatewayError> {
     if let Some(range) = &request.content {
-        return Ok(content(bindings, served.principal, range).await.unwrap_or_else(AttemptOutcome::from));
+        return content(chain, bindings, served.principal, range).await;
     }
     let response = match perform(bindings, request, served, cached.as_ref(), chain.domain, handover).await {
         Ok(response) => response,
@@ -191,16 +195,23 @@ fn result_bytes_max(request: &ThingRequest) -> usize {
 }
 
 /// Fetches content from the configured IPFS gateways. The result is `abi.encode(bytes[] blocks)`.
-async fn content(bindings: &Bindings, principal: Principal, range: &ContentRange) -> Result<AttemptOutcome, Failure> {
-    let found = bindings.content(principal, &range.cid, range.offset.to(), range.length.to()).await?;
-    let blocks: Vec<Bytes> = found.into_iter().map(Bytes::from).collect();
-    let result = (blocks,).abi_encode_params();
-    let bytes_max = Rules::LATEST.limits.content_proof_bytes_max;
-    // The encoding adds up to 95 bytes to each block.
-    if result.len() > bytes_max {
-        return Err(Failure::too_large_for(bytes_max));
-    }
-    Ok(AttemptOutcome { self_proof: Some(SelfProof::ContentHash), ..AttemptOutcome::result(result) })
+async fn content(
+    chain: &Chain,
+    bindings: &Bindings,
+    principal: Principal,
+    range: &ContentRange,
+) -> Result<AttemptOutcome, GatewayError> {
+    let found = match bindings.content(principal, &range.cid, range.offset.to(), range.length.to()).await {
+        Ok(found) => found,
+        Err(failure) => return Ok(failure.into()),
+    };
+    let blocks: Vec<&[u8]> = found.iter().map(AsRef::as_ref).collect();
+    let Some(ContentProof { result, segments }) = prove(chain, range, &blocks).await? else {
+        let reason = "the proof does not fit into a report; request a range within one chunk, as FileClient.sol does. \
+                      Chunks above 256 KiB need raw leaves, SHA-256 and protocol version 4";
+        return Ok(AttemptOutcome::failed(FailureCode::TooLarge as u16, reason));
+    };
+    Ok(AttemptOutcome { self_proof: Some(SelfProof::ContentHash { segments }), ..AttemptOutcome::result(result) })
 }
 
 /// Converts a raw response into the result format that the request requires.

@@ -312,7 +312,7 @@ impl Chain {
     }
 }
 
-fn unless_reverted<T>(response: Result<T, GatewayError>) -> Result<Option<T>, GatewayError> {
+pub(crate) fn unless_reverted<T>(response: Result<T, GatewayError>) -> Result<Option<T>, GatewayError> {
     match response {
         Err(GatewayError::Rpc { code, .. }) if code != BUSY => Ok(None),
         response => response.map(Some),

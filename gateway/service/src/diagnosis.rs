@@ -1,11 +1,11 @@
 //! Explains the messages that the chain rejects. Its logs carry only error codes, so the gateway decodes such a message
 //! again, and looks up the device and the topic.
 use super::{chain::Chain, rejections::Origin, status::StatusBoard};
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::{B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
 use pervade_bindings::Thing;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::{ISemantics, Rules};
+use pervade_contracts::{ISemantics, ProtocolVersion, Rules};
 use pervade_semantics::{Error, EventTime, Format, Mapping, MappingCache, Property, SemanticModel, WorkCounter};
 use serde_json::json;
 use std::time::UNIX_EPOCH;
@@ -93,26 +93,47 @@ async fn fetch_mapping(chain: &Chain, id: B256) -> Option<Mapping> {
     compile_definition(&fetch_definition(chain, id).await?)
 }
 
-/// Returns the results of `mappingOf` and `modelOf` for a mapping, as an ABI-encoded pair.
+/// Returns the results of `mappingOf` and `modelOf` for a mapping and the version that defined it, ABI-encoded.
 pub(super) async fn fetch_definition(chain: &Chain, id: B256) -> Option<Vec<u8>> {
     let call = ISemantics::mappingOfCall { mappingId: id };
     let mapping = chain.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await.ok()?;
     let call = ISemantics::modelOfCall { model: mapping.model };
     let model = chain.call_contract(SEMANTICS_ADDRESS, &call, json!({})).await.ok()?;
     let mapping = Bytes::from(ISemantics::mappingOfCall::abi_encode_returns(&mapping));
-    Some((mapping, Bytes::from(ISemantics::modelOfCall::abi_encode_returns(&model))).abi_encode_params())
+    let model = Bytes::from(ISemantics::modelOfCall::abi_encode_returns(&model));
+    let head = chain.rpc("eth_getStorageAt", json!([SEMANTICS_ADDRESS, mapping_slot(id), "latest"])).await.ok()?;
+    Some((mapping, model, defining_version(head).get()).abi_encode_params())
+}
+
+/// Returns the first slot of a mapping in the Semantics precompile.
+pub fn mapping_slot(id: B256) -> B256 {
+    keccak256([id, B256::with_last_byte(1)].concat())
+}
+
+/// Returns the version that has defined a mapping, which is in bits 64 to 79 of its first slot.
+pub fn defining_version(head: U256) -> ProtocolVersion {
+    ProtocolVersion::new(head.wrapping_shr(64).wrapping_to())
 }
 
 /// Compiles the result of [`fetch_definition`].
 pub(super) fn compile_definition(definition: &[u8]) -> Option<Mapping> {
     let (mapping, model) = <(Bytes, Bytes)>::abi_decode_params(definition).ok()?;
+    // Release 0.4.0 has stored pairs, whose first value starts after two words. It knew only version 3.
+    let version = match definition.starts_with(B256::with_last_byte(64).as_slice()) {
+        true => ProtocolVersion::V3,
+        false => ProtocolVersion::new(u16::abi_decode(definition.get(64..96)?).ok()?),
+    };
     let mapping = ISemantics::mappingOfCall::abi_decode_returns(&mapping).ok()?;
-    compile_mapping(&mapping, ISemantics::modelOfCall::abi_decode_returns(&model).ok()?)
+    compile_mapping(&mapping, ISemantics::modelOfCall::abi_decode_returns(&model).ok()?, version)
 }
 
-/// Compiles a mapping that is defined on chain, as the newest version that accepts it does. A later version may refuse to
-/// define a mapping that stays in use. Returns `None` if this release cannot read the mapping.
-pub fn compile_mapping(mapping: &ISemantics::mappingOfReturn, model: ISemantics::modelOfReturn) -> Option<Mapping> {
+/// Compiles a mapping that is defined on chain, under the version that defined it.
+/// Returns `None` if this release cannot read the mapping.
+pub fn compile_mapping(
+    mapping: &ISemantics::mappingOfReturn,
+    model: ISemantics::modelOfReturn,
+    version: ProtocolVersion,
+) -> Option<Mapping> {
     let property = |found: ISemantics::Property| {
         let ISemantics::Property { property: id, iri, kind, unit, exponent, minimum, maximum } = found;
         let (kind, is_counter) = Property::kind_from_abi(kind as u8)?;
@@ -121,7 +142,7 @@ pub fn compile_mapping(mapping: &ISemantics::mappingOfReturn, model: ISemantics:
     let model =
         SemanticModel::new(model.iri, model.properties.into_iter().map(property).collect::<Option<_>>()?).ok()?;
     let format = *Format::ALL.get(mapping.format as usize)?;
-    Rules::SUPPORTED.iter().rev().find_map(|rules| Mapping::compile_with(&model, format, &mapping.program, rules).ok())
+    Mapping::compile_with(&model, format, &mapping.program, Rules::for_version(version)?).ok()
 }
 
 /// Decodes a message and describes why it, or each of its rejected values, was rejected.

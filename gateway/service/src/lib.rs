@@ -41,6 +41,7 @@ mod chain;
 mod clock;
 mod commands;
 mod config;
+mod content;
 mod dead_letters;
 mod diagnosis;
 mod envelope;
@@ -70,7 +71,7 @@ mod usage;
 
 pub use config::{GatewayConfig, GatewaySetup};
 pub use dead_letters::damaged_dead_letters;
-pub use diagnosis::{compile_mapping, with_advice};
+pub use diagnosis::{compile_mapping, defining_version, mapping_slot, with_advice};
 pub use error::GatewayError;
 pub use intake::ReplayOrder;
 pub use link::{Link, NodeDialer};

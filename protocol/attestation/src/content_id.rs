@@ -147,6 +147,12 @@ impl ContentId {
         self.hash
     }
 
+    /// Returns the digest if an [`Excerpt`](crate::Excerpt) can stand for the block, which needs raw data and SHA-256.
+    pub(crate) fn excerpt_digest(&self) -> Option<alloy_primitives::B256> {
+        let is_supported = self.codec() == Codec::Raw && self.hash == HashFunction::Sha2_256;
+        self.cid.hash().digest().try_into().ok().filter(|_| is_supported)
+    }
+
     /// Returns the binary encoding.
     pub fn to_bytes(&self) -> Vec<u8> {
         self.cid.to_bytes()

@@ -29,6 +29,9 @@ pub const TOKEN_AHEAD_S_MAX: u64 = 30;
 /// longest text encoding.
 pub const CONTENT_ID_BYTES_MAX: usize = 160;
 
+/// The size in bytes of the segments in which a large block is proven. One costs a transaction about 2.6 million gas.
+pub const SEGMENT_BYTES: usize = 64 * 1024;
+
 /// The maximum size of a CAR header, in bytes.
 pub const CAR_HEADER_BYTES_MAX: usize = 32 * 1024;
 /// The maximum size of a CAR section, in bytes: the largest block that IPFS nodes exchange, plus its CID.
@@ -38,5 +41,5 @@ const _: () = {
     assert!(KEY_BYTES_MAX * Rules::V3.attestation.policy_issuers_max <= Rules::V3.attestation.policy_bytes_max);
     assert!(Rules::V3.attestation.policy_bytes_max <= Rules::V3.attestation.token_bytes_max);
     assert!(NONCE_BYTES_MIN <= 32 && 32 <= NONCE_BYTES_MAX, "a 32-byte digest must be a valid nonce");
-    assert!(Rules::V3.attestation.block_bytes_max <= CAR_SECTION_BYTES_MAX);
+    assert!(Rules::LATEST.attestation.block_bytes_max <= CAR_SECTION_BYTES_MAX);
 };

@@ -101,6 +101,8 @@ impl Property {
 pub struct SemanticModel {
     iri: String,
     properties: Vec<Property>,
+    /// The number of properties in each earlier revision, oldest first.
+    earlier_revisions: Vec<usize>,
 }
 
 impl SemanticModel {
@@ -140,17 +142,32 @@ impl SemanticModel {
                 return Err(invalid(format!("{at}/minimum"), "is greater than the maximum"));
             }
         }
-        Ok(Self { iri, properties })
+        Ok(Self::from_validated(iri, properties))
     }
 
     /// Creates a model without validation. The arguments must have been accepted by [`Self::new`] before, as when a
     /// model is loaded from storage.
     pub fn from_validated(iri: String, properties: Vec<Property>) -> Self {
-        Self { iri, properties }
+        Self { iri, properties, earlier_revisions: Vec::new() }
+    }
+
+    /// Makes the model an extension of earlier revisions, which have its first `sizes` properties. The sizes must ascend,
+    /// and be less than the model's own.
+    #[must_use]
+    pub fn with_earlier_revisions(self, sizes: Vec<usize>) -> Self {
+        Self { earlier_revisions: sizes, ..self }
+    }
+
+    /// Returns the properties that each revision has added, oldest first. A model that has not grown has one revision.
+    pub fn revisions(&self) -> impl Iterator<Item = &[Property]> {
+        let starts = std::iter::once(0).chain(self.earlier_revisions.iter().copied());
+        let ends = self.earlier_revisions.iter().copied().chain([self.properties.len()]);
+        starts.zip(ends).map(|(start, end)| self.properties.get(start..end).unwrap_or_default())
     }
 
     /// Parses a model from a JSON document of the form `{"iri", "properties": [{"iri", "kind", "unit", "exponent",
-    /// "minimum", "maximum"}]}`. `minimum` and `maximum` are optional and are given in the property's unit.
+    /// "minimum", "maximum", "revision"}]}`. `minimum` and `maximum` are optional and are given in the property's unit.
+    /// `revision` is 1 by default, and higher for a property that the model has gained later.
     ///
     /// # Errors
     /// Returns an error with the location of the problem if the document is malformed or [`Self::new`] rejects the
@@ -166,7 +183,8 @@ impl SemanticModel {
         let list = list.ok_or_else(|| invalid("properties", "must be an array"))?;
         let properties =
             list.iter().enumerate().map(|(position, value)| property(value, &format!("properties/{position}")));
-        Self::new(text(&document, "iri")?.to_owned(), properties.collect::<Result<_, _>>()?)
+        let model = Self::new(text(&document, "iri")?.to_owned(), properties.collect::<Result<_, _>>()?)?;
+        Ok(model.with_earlier_revisions(earlier_revisions(list)?))
     }
 
     /// Returns the model's IRI.
@@ -193,8 +211,28 @@ impl SemanticModel {
     }
 }
 
+/// Returns the number of properties in each revision but the last.
+fn earlier_revisions(properties: &[DocumentValue]) -> Result<Vec<usize>, Error> {
+    let mut sizes = Vec::new();
+    for (position, property) in properties.iter().enumerate() {
+        let current = sizes.len().saturating_add(1);
+        let revision = match property.get("revision") {
+            None => Some(1),
+            Some(value) => value.as_number().and_then(Decimal::to_integer).and_then(|it| usize::try_from(it).ok()),
+        };
+        if position > 0 && revision == current.checked_add(1) {
+            sizes.push(position);
+        } else if revision != Some(current) {
+            let reason = "must be 1 for the first property, and else that of the previous property or one more; \
+                          list the properties of a new revision last";
+            return Err(invalid(format!("properties/{position}/revision"), reason));
+        }
+    }
+    Ok(sizes)
+}
+
 fn property(value: &DocumentValue, at: &str) -> Result<Property, Error> {
-    check_members(value, at, &["iri", "description", "kind", "unit", "exponent", "minimum", "maximum"])?;
+    check_members(value, at, &["iri", "description", "kind", "unit", "exponent", "minimum", "maximum", "revision"])?;
     let iri = text(value, "iri").map_err(|_| invalid(format!("{at}/iri"), "must be a string"))?;
 
     let kind = value.get("kind").and_then(DocumentValue::as_text).unwrap_or("Number");
@@ -310,6 +348,9 @@ mod tests {
             (r#"{"iri":"urn:t","minimum":5,"maximum":4}"#, "properties/0/minimum"),
             (r#"{"iri":"urn:t","scale":1}"#, "properties/0/scale"),
             (r#"{"iri":"urn:t"},{"iri":"urn:t"}"#, "properties/1/iri"),
+            (r#"{"iri":"urn:t","revision":2}"#, "properties/0/revision"),
+            (r#"{"iri":"urn:t"},{"iri":"urn:h","revision":3}"#, "properties/1/revision"),
+            (r#"{"iri":"urn:t"},{"iri":"urn:h","revision":2},{"iri":"urn:p"}"#, "properties/2/revision"),
         ] {
             let text = format!(r#"{{"iri":"urn:m","properties":[{property}]}}"#);
             match SemanticModel::parse(text.as_bytes()) {
@@ -317,6 +358,14 @@ mod tests {
                 other => panic!("{property}: {other:?}"),
             }
         }
+    }
+
+    #[test]
+    fn revisions_group_the_properties() {
+        let text = br#"{"iri":"urn:m","properties":[{"iri":"urn:a"},{"iri":"urn:b","revision":2},
+            {"iri":"urn:c","revision":2},{"iri":"urn:d","revision":3}]}"#;
+        let model = SemanticModel::parse(text).unwrap();
+        assert_eq!(model.revisions().map(<[_]>::len).collect::<Vec<_>>(), [1, 2, 1]);
     }
 
     #[test]

@@ -51,7 +51,7 @@ impl<N: RpcClient> ChainClient<N> {
     }
 
     /// See [`crate::ChainClient::row`].
-    pub fn row(&self, database: B256, table: B256, key: B256) -> Result<Option<Bytes>, ClientError> {
+    pub fn row(&self, database: B256, table: impl crate::TableName, key: B256) -> Result<Option<Bytes>, ClientError> {
         self.runtime.block_on(self.inner.row(database, table, key))
     }
 

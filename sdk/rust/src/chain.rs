@@ -114,7 +114,14 @@ impl<N: RpcClient> ChainClient<N> {
     ///
     /// # Errors
     /// Returns an error if a request fails or the proof is invalid.
-    pub async fn row(&self, database: B256, table: B256, key: B256) -> Result<Option<Bytes>, ClientError> {
+    pub async fn row(
+        &self,
+        database: B256,
+        table: impl crate::TableName,
+        key: B256,
+    ) -> Result<Option<Bytes>, ClientError> {
+        let table =
+            table.to_word().ok_or(ProofError::Malformed { what: "the table's name, which has at most 32 bytes" })?;
         let proved = self.account(CONTRACT_DATABASE_ADDRESS, &row_slots(database, table, key)).await?;
         if let Ok(short) = verify_row(&proved.slots, &[]) {
             return Ok(short);

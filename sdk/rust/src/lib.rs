@@ -97,7 +97,7 @@ pub use pricing::PricingPolicy;
 pub use proof::{AccountProof, ProvedAccount, SlotProof};
 pub use receipt::{Log, ProvedReceipt, verify_receipt};
 pub use resend::{Numbering, ResendBuffer};
-pub use row::{row_slots, verify_row};
+pub use row::{TableName, row_slots, verify_row};
 #[cfg(feature = "http")]
 pub use rpc::{ClientError, HttpRpcClient, RpcClient};
 #[cfg(feature = "http")]

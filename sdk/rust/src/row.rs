@@ -23,6 +23,24 @@ const KEYED_BIT: u8 = 0x40;
 const INLINE_BYTES_MAX: usize = 31;
 const KEYED_BYTES_MAX: usize = 27;
 
+/// The name of a table: its 32 bytes, or a plain name such as `"Shipment"`.
+pub trait TableName {
+    /// Returns the name as Solidity converts a string literal to `bytes32`, or `None` if it has more than 32 bytes.
+    fn to_word(&self) -> Option<B256>;
+}
+
+impl TableName for B256 {
+    fn to_word(&self) -> Option<B256> {
+        Some(*self)
+    }
+}
+
+impl TableName for &str {
+    fn to_word(&self) -> Option<B256> {
+        (self.len() <= B256::len_bytes()).then(|| B256::right_padding_from(self.as_bytes()))
+    }
+}
+
 /// Returns the two slots of a row. Request them with `eth_getProof` for
 /// [`CONTRACT_DATABASE_ADDRESS`](pervade_contracts::addresses::CONTRACT_DATABASE_ADDRESS).
 pub fn row_slots(database: B256, table: B256, key: B256) -> [B256; 2] {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::{collections::BTreeMap, fs, path::Path};
 
 const IPNS: &str = "IPNS record";
-const LARGE: &str = "block larger than 288 KiB";
+const LARGE: &str = "block larger than 2 MiB";
 const HASH: &str = "block with an unsupported hash function";
 const PARTIAL: &str = "file with blocks missing from the archive";
 

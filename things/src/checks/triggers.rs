@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 /// A property that a mapping reports.
 struct Output {
     mapping: B256,
-    model: B256,
+    /// The revisions of the mapping's model, oldest first.
+    models: Vec<B256>,
     property: Property,
 }
 
@@ -19,7 +20,8 @@ impl Output {
     fn feeds(&self, trigger: &Trigger) -> bool {
         let needs_position = matches!(trigger.kind, TriggerKind::Geofence | TriggerKind::Colocated);
         (trigger.mappingId.is_zero() || trigger.mappingId == self.mapping)
-            && (trigger.property.is_zero() || (trigger.model == self.model && trigger.property == self.property.id))
+            && (trigger.property.is_zero()
+                || (self.models.contains(&trigger.model) && trigger.property == self.property.id))
             && (!needs_position || self.property.kind == ValueKind::Position)
     }
 }
@@ -59,13 +61,13 @@ pub(crate) fn check(plan: &mut Plan<'_>, thing: B256, earlier: &str, new: &str) 
             continue;
         }
         let need = if trigger.mappingId.is_zero() {
-            sentence!("watches {} in the model {}", Part::text(&lost.property.iri), lost.model)
+            sentence!("watches {} in the model {}", Part::text(&lost.property.iri), trigger.model)
         } else {
             sentence!("accepts only the mapping {}", lost.mapping)
         };
         let message = sentence!(
             "This would cut off {}, which {}, so that it gets no more readings. Keep that model and property, or create \
-             a new trigger afterward{}.",
+             a new trigger afterward{}. A model stays the same if its new properties come last and have a higher `revision`.",
             name,
             need,
             Part::hint(", for example with `pervade thing alarm`")
@@ -97,8 +99,9 @@ fn outputs(plan: &Plan<'_>, mappings: BTreeSet<B256>) -> Result<Vec<Output>> {
     let mut outputs = Vec::new();
     for mapping in mappings {
         let Some(defined) = plan.mapping(mapping)? else { continue };
-        let model = defined.model_id();
-        outputs.extend(defined.mapping.properties().cloned().map(|property| Output { mapping, model, property }));
+        let models: Vec<_> = defined.model_steps().iter().map(|step| step.id).collect();
+        let output = |property| Output { mapping, models: models.clone(), property };
+        outputs.extend(defined.mapping.properties().cloned().map(output));
     }
     Ok(outputs)
 }

@@ -5,10 +5,13 @@ use super::{
 };
 use alloy_primitives::{B256, keccak256};
 use alloy_sol_types::SolCall;
-use pervade_contracts::ISemantics::{self, defineMappingCall, defineModelCall};
+use pervade_contracts::{
+    ISemantics::{self, defineMappingCall, defineModelCall, extendModelCall},
+    ModelDocument,
+};
 use pervade_rpc_types::MappingTexts;
 use pervade_semantics::{
-    Error, Format, Mapping, SemanticModel,
+    Error, Format, Mapping, Property, SemanticModel,
     json::{self, DocumentValue},
     limits::DOCUMENT_DEPTH_MAX,
 };
@@ -96,6 +99,36 @@ fn rule_of_zone(error: &Error, document: &DocumentValue) -> Option<String> {
     zone_rule(time.get("zone")?.as_text()?)
 }
 
+/// The definition of one revision of a model.
+#[derive(Debug, Clone)]
+pub struct ModelStep {
+    /// The ID of the revision.
+    pub id: B256,
+    /// The call to the Semantics precompile.
+    pub call: ModelCall,
+}
+
+/// A call that defines a revision of a model.
+#[derive(Debug, Clone)]
+pub enum ModelCall {
+    /// The first revision.
+    Define(defineModelCall),
+    /// A later one.
+    Extend(extendModelCall),
+}
+
+fn abi_property(property: &Property) -> ISemantics::Property {
+    ISemantics::Property {
+        property: property.id,
+        iri: property.iri.clone(),
+        kind: property.abi_kind().try_into().unwrap_or(ISemantics::ValueKind::__Invalid),
+        unit: property.unit.clone(),
+        exponent: property.exponent,
+        minimum: property.minimum,
+        maximum: property.maximum,
+    }
+}
+
 /// A valid mapping with its model.
 #[derive(Debug, Clone)]
 pub struct MappingDefinition {
@@ -140,19 +173,23 @@ impl MappingDefinition {
         document
     }
 
-    /// Returns the call that defines the model.
-    pub fn model_call(&self) -> defineModelCall {
+    /// Returns the steps that define the model: one for each revision, oldest first.
+    pub fn model_steps(&self) -> Vec<ModelStep> {
         let model = self.mapping.model();
-        let properties = model.properties().iter().map(|property| ISemantics::Property {
-            property: property.id,
-            iri: property.iri.clone(),
-            kind: property.abi_kind().try_into().unwrap_or(ISemantics::ValueKind::__Invalid),
-            unit: property.unit.clone(),
-            exponent: property.exponent,
-            minimum: property.minimum,
-            maximum: property.maximum,
-        });
-        defineModelCall { iri: model.iri().to_owned(), properties: properties.collect() }
+        let mut document = ModelDocument { iri: model.iri().to_owned(), properties: Vec::new(), earlier: Vec::new() };
+        let mut steps: Vec<ModelStep> = Vec::new();
+        for revision in model.revisions() {
+            let added: Vec<_> = revision.iter().map(abi_property).collect();
+            let call = if let Some(base) = steps.last().map(|step| step.id) {
+                document = document.extended(base, added.clone());
+                ModelCall::Extend(extendModelCall { base, added })
+            } else {
+                document.properties.clone_from(&added);
+                ModelCall::Define(defineModelCall { iri: document.iri.clone(), properties: added })
+            };
+            steps.push(ModelStep { id: document.id(), call });
+        }
+        steps
     }
 
     /// Returns the call that defines the mapping.
@@ -165,7 +202,7 @@ impl MappingDefinition {
 
     /// Returns the ID of the model.
     pub fn model_id(&self) -> B256 {
-        Self::id_of(&self.model_call())
+        self.model_steps().last().map(|step| step.id).unwrap_or_default()
     }
 
     /// Returns the ID of the mapping.

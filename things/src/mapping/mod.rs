@@ -4,6 +4,6 @@ pub mod draft;
 mod models;
 mod zone;
 
-pub use definition::{MappingDefinition, MappingSource};
+pub use definition::{MappingDefinition, MappingSource, ModelCall, ModelStep};
 pub use models::{NETWORK_SERVERS, bundled_model, model_text};
 pub use zone::{set_zone, zone_rule};

@@ -46,12 +46,16 @@ pub fn model_text(model: &SemanticModel) -> String {
 }
 
 pub(super) fn model_document(model: &SemanticModel) -> DocumentValue {
-    let properties = DocumentValue::Array(model.properties().iter().map(property_document).collect());
+    let mut properties = Vec::new();
+    for (added, revision) in model.revisions().zip(1..) {
+        properties.extend(added.iter().map(|property| property_document(property, revision)));
+    }
+    let properties = DocumentValue::Array(properties);
     let iri = DocumentValue::Text(model.iri().to_owned());
     DocumentValue::Object(BTreeMap::from([("iri".to_owned(), iri), ("properties".to_owned(), properties)]))
 }
 
-fn property_document(property: &Property) -> DocumentValue {
+fn property_document(property: &Property, revision: i32) -> DocumentValue {
     let kind = if property.is_counter { "Counter" } else { property.kind.name() };
     let exponent = i32::from(property.exponent);
     let mut members = BTreeMap::new();
@@ -63,6 +67,9 @@ fn property_document(property: &Property) -> DocumentValue {
         if text != default {
             members.insert(name.to_owned(), DocumentValue::Text(text.to_owned()));
         }
+    }
+    if revision != 1 {
+        members.insert("revision".to_owned(), DocumentValue::Number(revision.into()));
     }
     if exponent != 0 {
         members.insert("exponent".to_owned(), DocumentValue::Number(exponent.into()));
@@ -82,7 +89,8 @@ mod tests {
 
     #[test]
     fn a_written_model_is_the_same_model() {
-        for text in pervade_terms::offer::bundled_models() {
+        let grown = r#"{"iri":"urn:m","properties":[{"iri":"urn:t"},{"iri":"urn:h","revision":2}]}"#;
+        for text in pervade_terms::offer::bundled_models().chain([grown]) {
             let model = SemanticModel::parse(text.as_bytes()).unwrap();
             assert_eq!(SemanticModel::parse(model_text(&model).as_bytes()).unwrap(), model);
         }

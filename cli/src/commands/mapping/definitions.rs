@@ -1,13 +1,13 @@
 //! Defines models and mappings on chain, and reads them back.
 use super::files::load;
 use crate::{CliError, account::Account, commands::text::print_field, remote::Remote};
-use alloy_primitives::{B256, U256, keccak256};
+use alloy_primitives::B256;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
-use pervade_contracts::{ISemantics, ProtocolVersion, Rules};
-use pervade_gateway::compile_mapping;
+use pervade_contracts::ISemantics;
+use pervade_gateway::{compile_mapping, defining_version, mapping_slot};
 use pervade_rpc_types::MappingTexts;
 use pervade_semantics::Mapping;
-use pervade_things::mapping::MappingDefinition;
+use pervade_things::mapping::{MappingDefinition, ModelCall, ModelStep};
 use serde_json::json;
 use std::path::Path;
 
@@ -33,9 +33,14 @@ impl NamedMapping {
 
     /// Defines the mapping and its model if they do not exist yet. Returns the mapping ID.
     pub(in crate::commands) async fn define(&self, account: &Account) -> Result<B256, CliError> {
-        let model = self.definition.model_id();
-        if account.node.view_unless_reverted(SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model }).await?.is_none() {
-            account.send(SEMANTICS_ADDRESS, &self.definition.model_call()).await?;
+        for ModelStep { id: model, call } in self.definition.model_steps() {
+            let query = ISemantics::modelOfCall { model };
+            if account.node.view_unless_reverted(SEMANTICS_ADDRESS, &query).await?.is_none() {
+                match call {
+                    ModelCall::Define(call) => account.send(SEMANTICS_ADDRESS, &call).await?,
+                    ModelCall::Extend(call) => account.send(SEMANTICS_ADDRESS, &call).await?,
+                };
+            }
         }
         let id = self.definition.id();
         let query = ISemantics::mappingOfCall { mappingId: id };
@@ -63,13 +68,7 @@ pub(in crate::commands) fn id_of_file(file: &Path) -> Result<B256, CliError> {
 pub(in crate::commands) async fn fetch(node: &Remote, id: B256) -> Result<Mapping, CliError> {
     let mapping = node.view(None, SEMANTICS_ADDRESS, &ISemantics::mappingOfCall { mappingId: id }).await?;
     let model = node.view(None, SEMANTICS_ADDRESS, &ISemantics::modelOfCall { model: mapping.model }).await?;
-    // The specification of the Semantics precompile places the version in bits 64 to 79 of the mapping's first slot.
-    let slot = keccak256([id, B256::with_last_byte(1)].concat());
-    let head: U256 = node.call("eth_getStorageAt", json!([SEMANTICS_ADDRESS, slot, "latest"])).await?;
-    let rules = Rules::for_version(ProtocolVersion::new(head.wrapping_shr(64).wrapping_to()));
-    let compiled = compile_mapping(&mapping, model).zip(rules);
-    let compiled = compiled.and_then(|(latest, rules)| {
-        Mapping::compile_with(latest.model(), latest.format(), &mapping.program, rules).ok()
-    });
+    let head = node.call("eth_getStorageAt", json!([SEMANTICS_ADDRESS, mapping_slot(id), "latest"])).await?;
+    let compiled = compile_mapping(&mapping, model, defining_version(head));
     compiled.ok_or_else(|| node.error(format!("this version cannot read the mapping {id}")))
 }

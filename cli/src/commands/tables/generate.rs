@@ -30,7 +30,7 @@ impl TableLibrary<'_> {
             vec![self.table_in(), self.declare()],
             self.rows(),
             self.columns.iter().filter_map(|column| self.column(column)).collect(),
-            self.indexed().enumerate().map(|(position, column)| self.find(position, column)).collect(),
+            self.indexed().map(|column| self.find(column)).collect(),
             self.codec(),
         ];
         format!("{}{}\n}}\n", self.head(), functions.concat().join("\n\n"))
@@ -100,40 +100,45 @@ library {name}Rows {{
     fn table_in(&self) -> String {
         let name = &self.args.name;
         format!(
-            r#"    /// @notice Returns the table in a database, and declares it if this contract owns the database and the table is missing.
+            r#"    /// @notice Returns the table in a database. If this contract owns the database, it declares a missing table.
     /// A contract version that takes over a database without this table calls this in `_onTakeOver`.
+    /// An existing table gains the columns and indexes that it lacks, at once or when this contract takes over the database.
     function tableIn(bytes32 database) internal returns ({name}Table table) {{
         table = {name}Table.wrap(database);
         (string memory columns,) = DATABASE.columnsOf(database, TABLE);
-        if (bytes(columns).length > 0) {{
-            require(keccak256(bytes(columns)) == keccak256(bytes(COLUMNS)), "the table has other columns");
-        }} else if (DATABASE.ownerOf(database) == address(this)) {{
-            table.declare();
+        if (keccak256(bytes(columns)) == keccak256(bytes(COLUMNS))) return table;
+        bool isOwner_ = DATABASE.ownerOf(database) == address(this);
+        if (bytes(columns).length == 0) {{
+            if (isOwner_) table.declare();
+        }} else if (isOwner_) {{
+            DATABASE.grow(database, TABLE, COLUMNS);
+        }} else {{
+            DATABASE.growOnAccept(database, TABLE, COLUMNS);
         }}
     }}"#
         )
     }
 
     fn declare(&self) -> String {
-        let count = self.indexed().count();
-        let mut body = format!("IContractDatabase.Index[] memory indexes = new IContractDatabase.Index[]({count});\n");
-        for (position, column) in self.indexed().enumerate() {
-            let kind = match column.index {
-                ColumnIndex::Unique => "Unique",
-                ColumnIndex::Sorted => "Sorted",
-                _ => "Equal",
-            };
-            let offset = column.offset;
-            let bytes = column.kind.bytes().unwrap_or_default();
-            body += &format!(
-                "        indexes[{position}] = IContractDatabase.Index(IContractDatabase.IndexKind.{kind}, {offset}, {bytes});\n"
-            );
-        }
-        let call = self.call("declare", "COLUMNS, indexes");
-        let function = self.function("declare", "", "", &format!("{body}        {call};"));
+        let function = self.function("declare", "", "", &self.declaration());
         format!(
             "    /// @notice Declares the table. Call it once per database, before adding the first row.\n{function}"
         )
+    }
+
+    fn declaration(&self) -> String {
+        // Only `grow` reads the columns, which it needs to find one that follows a string.
+        if self.columns.iter().any(|column| column.kind.bytes().is_some() && column.offset >= Column::DISPLACED) {
+            return format!("{};", self.call("grow", "COLUMNS"));
+        }
+        let count = self.indexed().count();
+        let mut body = format!("IContractDatabase.Index[] memory indexes = new IContractDatabase.Index[]({count});\n");
+        for (position, column) in self.indexed().enumerate() {
+            let bytes = column.kind.bytes().unwrap_or_default();
+            let index = format!("IContractDatabase.Index({}, {}, {bytes})", index_kind(column), column.offset);
+            body += &format!("        indexes[{position}] = {index};\n");
+        }
+        format!("{body}        {};", self.call("declare", "COLUMNS, indexes"))
     }
 
     fn rows(&self) -> Vec<String> {
@@ -203,14 +208,17 @@ library {name}Rows {{
         Some(format!("{read}\n\n{write}\n\n{count}"))
     }
 
-    fn find(&self, position: usize, column: &Column) -> String {
+    fn find(&self, column: &Column) -> String {
         let kind = column.kind;
         let value = to_number(column.kind);
         let (arguments, range) = match column.index {
             ColumnIndex::Sorted => (format!("{kind} from, {kind} to, "), "from, to".to_owned()),
             _ => (format!("{kind} value, "), format!("{value}, {value}")),
         };
-        let call = self.call("find", &format!("{position}, {range}, cursor, limit, newestFirst"));
+        let call = self.call(
+            "find",
+            &format!("_index(table, {}, {}), {range}, cursor, limit, newestFirst", index_kind(column), column.offset),
+        );
         self.page(&format!("findBy{}", capitalize(&column.name)), &arguments, &call)
     }
 
@@ -235,6 +243,9 @@ library {name}Rows {{
             ),
             COUNT_WITH.replace("NAME", name),
         ];
+        if self.indexed().next().is_some() {
+            functions.push(INDEX.replace("NAME", name));
+        }
         if !self.args.keyed {
             functions.push(NUMBERS.to_owned());
         }
@@ -265,25 +276,38 @@ library {name}Rows {{
 
     fn unpacked(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        let variable_length: Vec<&Column> =
-            self.columns.iter().filter(|column| column.kind.bytes().is_none()).collect();
-        for column in &self.columns {
-            let Some(bytes) = column.kind.bytes() else { continue };
-            let number = format!("_number(value, {}, {bytes})", column.offset);
-            lines.push(format!("        row.{} = {};", column.name, from_number(column.kind, &number)));
-        }
-        if let Some(first) = variable_length.first() {
-            lines.push(format!("        uint256 offset = {};", first.offset));
-        }
-        for (position, Column { name, kind, .. }) in variable_length.iter().enumerate() {
-            lines.push(format!("        bytes memory {name}_ = _part(value, offset);"));
-            let value = if *kind == ColumnKind::String { format!("string({name}_)") } else { format!("{name}_") };
-            lines.push(format!("        row.{name} = {value};"));
-            if position.saturating_add(1) < variable_length.len() {
-                lines.push(format!("        offset += 2 + {name}_.length;"));
+        // Once a column's length varies, the variable `offset` has the position of the next one.
+        for (position, Column { name, kind, offset, .. }) in self.columns.iter().enumerate() {
+            let is_displaced = *offset >= Column::DISPLACED;
+            let size = if let Some(bytes) = kind.bytes() {
+                let at = if is_displaced { "offset".to_owned() } else { offset.to_string() };
+                lines.push(format!(
+                    "        row.{name} = {};",
+                    from_number(*kind, &format!("_number(value, {at}, {bytes})"))
+                ));
+                is_displaced.then(|| bytes.to_string())
+            } else {
+                if !is_displaced {
+                    lines.push(format!("        uint256 offset = {offset};"));
+                }
+                let part =
+                    if *kind == ColumnKind::String { "string(_part(value, offset))" } else { "_part(value, offset)" };
+                lines.push(format!("        row.{name} = {part};"));
+                Some(format!("2 + bytes(row.{name}).length"))
+            };
+            if let Some(size) = size.filter(|_| position.saturating_add(1) < self.columns.len()) {
+                lines.push(format!("        offset += {size};"));
             }
         }
         lines
+    }
+}
+
+fn index_kind(column: &Column) -> &'static str {
+    match column.index {
+        ColumnIndex::Unique => "IContractDatabase.IndexKind.Unique",
+        ColumnIndex::Sorted => "IContractDatabase.IndexKind.Sorted",
+        _ => "IContractDatabase.IndexKind.Equal",
     }
 }
 
@@ -329,17 +353,25 @@ const COUNT_WITH: &str = r#"    /// @dev Scans the given byte range of every row
         } while (next != 0);
     }"#;
 
+const INDEX: &str = r"    /// @dev Returns the number of an index, which depends on the order in which the table has gained its indexes.
+    function _index(NAMETable table, IContractDatabase.IndexKind kind_, uint256 offset) private view returns (uint8 index_) {
+        (, IContractDatabase.Index[] memory indexes) = DATABASE.columnsOf(NAMETable.unwrap(table), TABLE);
+        while (index_ < indexes.length && (indexes[index_].kind != kind_ || indexes[index_].offset != offset)) index_++;
+    }";
+
 const NUMBERS: &str = r#"    function _numbers(bytes32[] memory keys) private pure returns (uint256[] memory ids) {
         assembly ("memory-safe") { ids := keys }
     }"#;
 
 const NUMBER: &str = r#"    function _number(bytes memory value, uint256 offset, uint256 length) private pure returns (uint256 result) {
+        if (offset >= value.length) return 0; // The row is older than the column.
         require(offset + length <= value.length, "the row is shorter than its columns");
         assembly ("memory-safe") { result := shr(sub(256, mul(8, length)), mload(add(add(value, 32), offset))) }
     }"#;
 
 const PART: &str = r#"    function _part(bytes memory value, uint256 offset) private pure returns (bytes memory result) {
         uint256 length = _number(value, offset, 2);
+        if (length == 0) return result;
         require(offset + 2 + length <= value.length, "the row is shorter than its columns");
         result = new bytes(length);
         assembly ("memory-safe") { mcopy(add(result, 32), add(add(value, 34), offset), length) }

@@ -183,7 +183,9 @@ async fn completes_truncated_archive_with_single_blocks() {
 
 #[tokio::test]
 async fn enforces_proof_size_limit() {
-    for bytes in [limits::CONTENT_BYTES_MAX, limits::CONTENT_BYTES_MAX + 1] {
+    let bytes_max = pervade_attestation::Meter::limits(&CountingMeter::default()).block_bytes_max;
+    assert!(bytes_max <= limits::CONTENT_BYTES_MAX);
+    for bytes in [bytes_max, bytes_max + 1] {
         let block = vec![7; bytes];
         let id = ContentId::for_block(
             Codec::Raw,
@@ -195,9 +197,9 @@ async fn enforces_proof_size_limit() {
         let (port, _) = server(move |_, format| (format == "raw").then(|| block.clone())).await;
         let result = gateway(&[at(port)], &[port]).content(principal(OWNER), &id.to_bytes(), 0, 0).await;
         match result {
-            Ok(content) => assert_eq!((proven(&id, 0, 0, &content).len(), bytes), (bytes, limits::CONTENT_BYTES_MAX)),
+            Ok(content) => assert_eq!((proven(&id, 0, 0, &content).len(), bytes), (bytes, bytes_max)),
             Err(failure) => {
-                assert_eq!((failure.code, bytes), (FailureCode::TooLarge, limits::CONTENT_BYTES_MAX + 1));
+                assert_eq!((failure.code, bytes), (FailureCode::TooLarge, bytes_max + 1));
                 assert!(failure.reason.contains("within one chunk"), "{failure:?}");
             }
         }

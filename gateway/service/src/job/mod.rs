@@ -3,6 +3,7 @@ use super::{
     aggregation::{AggregationState, Report, Reporter, Responses, aggregate, proof},
     attempt::{AttemptOutcome, SelfProof},
     chain::{RequestStatus, ThingRequest},
+    content::ContentSegment,
     limits::{REBROADCAST_INTERVAL, REPORT_RETRY_INTERVAL, TAKEOVER, WINDOW_SECONDS, WINDOW_SECONDS_LEFT_MIN},
     response::GatewayResponse,
     rotation::{self, AttemptWindow},
@@ -50,9 +51,13 @@ pub(crate) struct Job {
     pub(crate) request: ThingRequest,
     /// The tenant whose access, budget and share the request uses. It is set on admission.
     pub(crate) tenant: Tenant,
+    /// The segments that the report waits for, in the order in which they are sent.
+    pub(crate) segments: Vec<ContentSegment>,
     own: Address,
     responses: Responses,
     proved: Option<Report>,
+    /// The number of unproven segments when some were last sent.
+    unproven_before: Option<usize>,
     /// The index of the last window in which this gateway made an attempt.
     attempted: Option<u32>,
     /// The block time before which the device wants no retry, in Unix seconds.
@@ -72,9 +77,11 @@ impl Job {
         Self {
             request,
             tenant: Tenant::Anyone,
+            segments: Vec::new(),
             own,
             responses: Responses::new(),
             proved: None,
+            unproven_before: None,
             attempted: None,
             postponed_until: None,
             running: false,
@@ -291,6 +298,14 @@ impl Job {
         self.reports = self.reports.saturating_sub(1);
     }
 
+    /// Records that segments were sent instead of the report. The report is due again at once, unless none of the segments
+    /// has been proven since the last time.
+    pub(crate) fn segments_sent(&mut self) {
+        if self.unproven_before.replace(self.segments.len()) != Some(self.segments.len()) {
+            self.defer_report();
+        }
+    }
+
     /// Makes the custody transaction due again because there was no capacity to send it.
     pub(crate) fn defer_custody(&mut self) {
         self.custody_taken = false;
@@ -321,6 +336,9 @@ impl Job {
     ) {
         self.running = false;
         if let Some(self_proof) = &outcome.self_proof {
+            if let SelfProof::ContentHash { segments } = self_proof {
+                self.segments.clone_from(segments);
+            }
             self.proved = Some(self.self_proven_report(self_proof, outcome));
             return;
         }
@@ -350,7 +368,7 @@ impl Job {
                 observed_at_ms: *observed_at_ms,
                 signature: signature.clone(),
             }),
-            SelfProof::ContentHash => None,
+            SelfProof::ContentHash { .. } => None,
         };
         let proof = proof(response.iter(), false, self.own);
         Report { code: outcome.code, result: outcome.result.clone(), proof }

@@ -10,6 +10,7 @@ use crate::{
     aggregation::Report,
     attempt::{AttemptOutcome, attempt},
     chain::{RequestStatus, ThingRequest, is_command},
+    content::drop_proven,
     job::JobAction,
     limits::{JOBS_MAX, LIST_INTERVAL, NODE_RETRY},
     message_cache::{CachedMessage, MessageCache},
@@ -224,9 +225,14 @@ impl Reads {
         report: Report,
     ) -> Result<(), GatewayError> {
         let Some(job) = self.jobs.get_mut(&id) else { return Ok(()) };
-        if !sender.may_send_for_request(job.tenant) {
+        if !sender.may_send_for_request(job.tenant) || sender.is_proving(&job.segments) {
             job.defer_report();
             return Ok(());
+        }
+        drop_proven(&context.chain, &mut job.segments).await?;
+        if !job.segments.is_empty() {
+            job.segments_sent();
+            return sender.send_segments(context, id, job.tenant, &job.segments).await;
         }
         sender.send_report(context, &job.request, job.tenant, report).await
     }

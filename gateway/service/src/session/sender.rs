@@ -6,6 +6,7 @@ use crate::{
     chain::{ThingRequest, ThingsLog, is_command},
     commands::Submission,
     config::ServiceSettings,
+    content::ContentSegment,
     funds::FundsMonitor,
     limits::{COMMAND_ESTIMATES_MAX, COMMANDS_MAX, IN_FLIGHT_REQUESTS_MAX, RECEIPTS_MAX},
     publisher::BatchId,
@@ -26,6 +27,8 @@ use std::time::Instant;
 #[derive(Debug)]
 pub(super) enum TransactionPurpose {
     Report,
+    /// A segment of the IPFS block with this hash.
+    Segment(B256),
     /// A claim of custody, with the time at which it was submitted.
     Custody(Instant),
     /// A batch of messages.
@@ -36,7 +39,7 @@ impl TransactionPurpose {
     fn batch(self) -> Option<BatchId> {
         match self {
             Self::Ingest(batch) => Some(batch),
-            Self::Report | Self::Custody(_) => None,
+            Self::Report | Self::Segment(_) | Self::Custody(_) => None,
         }
     }
 }
@@ -177,9 +180,7 @@ impl TransactionSender {
     }
 
     fn has_room_for_request(&self) -> bool {
-        let is_for_request = |purpose: &TransactionPurpose| {
-            matches!(purpose, TransactionPurpose::Report | TransactionPurpose::Custody(_))
-        };
+        let is_for_request = |purpose: &TransactionPurpose| !matches!(purpose, TransactionPurpose::Ingest(_));
         self.transactions.has_capacity() && self.transactions.count(is_for_request) < IN_FLIGHT_REQUESTS_MAX
     }
 
@@ -196,6 +197,35 @@ impl TransactionSender {
         let call = Call::things(IThings::reportCall { requestId: id, code, result, proof }.abi_encode().into(), None);
         let label = TransactionLabel { kind: "report", id, tenant };
         self.send_for_request(context, request, call, TransactionPurpose::Report, label).await
+    }
+
+    /// Returns whether a transaction is pending for the block of one of these segments.
+    pub(super) fn is_proving(&self, segments: &[ContentSegment]) -> bool {
+        let is_needed = |digest: &B256| segments.iter().any(|segment| segment.digest() == *digest);
+        self.transactions.count(|purpose| matches!(purpose, TransactionPurpose::Segment(digest) if is_needed(digest)))
+            > 0
+    }
+
+    /// Sends the segments of a request for content, as far as the capacity and the tenant's budget allow.
+    pub(super) async fn send_segments(
+        &mut self,
+        context: &SessionContext,
+        id: U256,
+        tenant: Tenant,
+        segments: &[ContentSegment],
+    ) -> Result<(), GatewayError> {
+        let label = TransactionLabel { kind: "segment", id, tenant };
+        for segment in segments {
+            if !self.may_send_for_request(tenant) {
+                break;
+            }
+            let purpose = TransactionPurpose::Segment(segment.digest());
+            if let Err(error) = self.send(context, segment.call(), purpose, label).await {
+                // The remaining segments would revert without this one.
+                return self.not_sent(context, error, label);
+            }
+        }
+        Ok(())
     }
 
     /// Claims custody of a request. The caller has checked [`Self::may_send_for_request`].

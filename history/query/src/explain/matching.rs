@@ -26,7 +26,7 @@ pub(super) struct Matcher<'a> {
 
 /// The model of a mapping, which takes far less memory than the mapping.
 struct MappingTarget {
-    model: B256,
+    model: pervade_evm_ext::ModelLineage,
     definition: SemanticModel,
 }
 
@@ -100,8 +100,9 @@ impl<'a> Matcher<'a> {
             );
         }
 
-        let models = list(current.iter().map(|(_, stored)| format!("{} ({})", stored.model, stored.definition.iri())));
-        current.retain(|(_, stored)| config.property.is_zero() || stored.model == config.model);
+        let models =
+            list(current.iter().map(|(_, stored)| format!("{} ({})", stored.model.id, stored.definition.iri())));
+        current.retain(|(_, stored)| config.property.is_zero() || stored.model.includes(config.model));
         if current.is_empty() {
             return recreate(format!("the thing does not use the model {}", config.model), &models);
         }
@@ -136,7 +137,7 @@ impl<'a> Matcher<'a> {
         };
 
         let has_model =
-            |id| config.property.is_zero() || self.mappings.get(&id).is_none_or(|it| it.model == config.model);
+            |id| config.property.is_zero() || self.mappings.get(&id).is_none_or(|it| it.model.includes(config.model));
         keep(
             &|IndexedObservation { record, .. }| {
                 passes(config.property, record.property)

@@ -3,7 +3,7 @@ use crate::{PrivateError, Result, chain::Head};
 use alloy_primitives::B256;
 use alloy_sol_types::SolEvent;
 use pervade_contracts::{ISemantics::Observed, IThings::Firing, addresses::SEMANTICS_ADDRESS};
-use pervade_evm_ext::private::{Decoder, Evaluator};
+use pervade_evm_ext::private::Evaluator;
 use pervade_private_access::Mappings;
 use pervade_storage::LogFilter;
 
@@ -56,7 +56,8 @@ impl PublicPartner {
         let is_fleet = self.filter.topics.iter().any(Vec::is_empty);
         let mut firings = Vec::new();
         for log in logs.iter().filter(|log| is_fleet || log.source == self.name) {
-            let model = mappings.load(&mut head.state, log.mappingId)?.map(Decoder::model).unwrap_or_default();
+            let decoder = mappings.load(&mut head.state, log.mappingId)?;
+            let model = decoder.map(|decoder| evaluator.model_of(decoder)).unwrap_or_default();
             firings.extend(head.state.observed(evaluator, self.name, log, model, block_time)?);
         }
         Ok(firings)

@@ -18,7 +18,7 @@ use pervade_contracts::{
     IThings::{Firing, FiringKind, TriggerKind},
     private::{BatchHeader, DAY_SECONDS},
 };
-use pervade_evm_ext::private::{Decoder, Evaluator, PrivateMessage, PrivateTrigger};
+use pervade_evm_ext::private::{Evaluator, PrivateMessage, PrivateTrigger};
 use pervade_private_access::{Mappings, PrivateProgress, Replay};
 use pervade_private_store::{DeviceQuery, Order, Position, Scope, Store, StoredMessage};
 use pervade_readings::Readings;
@@ -347,7 +347,8 @@ impl Reporter {
         let device = stored.position.device;
         let mapping = stored.message.mapping;
         let block_time = stored.block_time;
-        let model = mappings.load(&mut head.state, mapping)?.map(Decoder::model).unwrap_or_default();
+        let decoder = mappings.load(&mut head.state, mapping)?;
+        let model = decoder.map(|decoder| self.evaluator.model_of(decoder)).unwrap_or_default();
         let mut decoded = Decoded { device, mapping, model, block_time, readings, replay, subjects: BTreeMap::new() };
         if self.has_erasures || self.feeds.values().any(|feed| feed.earlier.is_some()) {
             decoded.subjects = head.state.subjects(&self.evaluator, decoded.message())?;

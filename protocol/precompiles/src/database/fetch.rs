@@ -11,7 +11,11 @@
 //! Attested   an attestation token, eat_nonce = Fetch(requestHash) its claims
 //! content    abi.encode(bytes[] blocks)                           the requested bytes
 //! ```
-use super::{IContractDatabase, Result, proofs::verification_revert, providers};
+use super::{
+    IContractDatabase, Result,
+    proofs::{read_range, verification_revert},
+    providers,
+};
 use crate::{
     Frame, PrecompileError,
     meter::GasMeter,
@@ -20,7 +24,7 @@ use crate::{
 use IContractDatabase::{FetchFault, ProviderKind};
 use alloy_primitives::{B256, Bytes, U256};
 use alloy_sol_types::{SolType, abi::AbiDecoderConfig, sol_data};
-use pervade_attestation::{ContentId, Policy, PublicKey, verify_file, verify_quorum, verify_signed};
+use pervade_attestation::{ContentId, Policy, PublicKey, verify_quorum, verify_signed};
 use pervade_chainspec::params::{CONTRACT_DATABASE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IPrecompile::Limit, IThings};
 
@@ -95,11 +99,7 @@ pub(crate) fn content_data(frame: &mut Frame<'_>, range: &ContentRange, blocks: 
     if blocks.len() > frame.rules().attestation.blocks_max {
         return Err(super::limit_exceeded(Limit::ContentBlocks, frame.rules().attestation.blocks_max));
     }
-    let blocks: Vec<&[u8]> = blocks.iter().map(AsRef::as_ref).collect();
-    let mut meter = GasMeter(frame);
-    let data = ContentId::parse(&range.cid)
-        .and_then(|id| verify_file(&id, range.offset, u64::from(range.length), &blocks, &mut meter));
-    data.map(Bytes::from).map_err(|error| verification_revert(error, &invalid))
+    read_range(frame, &range.cid, range.offset, range.length, &blocks)
 }
 
 fn invalid_fetch(fault: FetchFault) -> PrecompileError {

@@ -1,16 +1,21 @@
 //! Secondary indexes, which find rows by a field of their value.
 //!
 //! ```text
-//! indexes of a table   8 entries of 32 bits, lowest first: bits 0-15 offset, 16-23 length, 24-25 kind + 1
+//! indexes of a table   8 entries of 32 bits, lowest first: bits 0-15 offset, 16-23 length, 24-25 kind + 1, 26 was added
+//! (table + 1)[1]       8 entries of 32 bits: the highest number of a row that an added index lacks
 //! Equal                for each value, the ordered set of row numbers (ordered_set.rs)
 //! Unique               for each value, the row number
 //! Sorted               like Equal, plus the ordered set of values in use
 //! ```
 //!
+//! An added index has the new rows at once, and is filled with the older ones from the newest down.
+//!
 //! The cursor of a sorted index holds the row number in bits 0-31 (0 for the first row with the value) and the value in
 //! bits 32-95, and has bit 96 set. The cursor of any other index is the row number.
 use super::{
-    IContractDatabase, Result, load,
+    IContractDatabase, Result,
+    layout::Layout,
+    load,
     ordered_set::OrderedSet,
     page_entries,
     rows::Span,
@@ -22,12 +27,13 @@ use crate::{
     slots::{self, Field},
 };
 use IContractDatabase::IndexKind;
-use alloy_primitives::U256;
-use pervade_contracts::IPrecompile::Limit;
+use alloy_primitives::{B256, U256};
+use pervade_contracts::{Column, IPrecompile::Limit};
 
 const OFFSET: Field = Field::new(0, 16);
 const LENGTH: Field = Field::new(16, 8);
 const KIND: Field = Field::new(24, 2);
+const ADDED: Field = Field::new(26, 1);
 /// The number of bits that one index declaration occupies in the table's slot.
 const INDEX_BITS: usize = 32;
 
@@ -40,46 +46,78 @@ const CURSOR_VALUE: Field = Field::new(32, 64);
 const CURSOR_SET: Field = Field::new(96, 1);
 
 /// The indexes of a table.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct Indexes {
     /// The table's base slot.
     slot: U256,
     word: U256,
+    /// The value of [`Index::unfilled`] for each index.
+    unfilled: U256,
+    /// The table's layout, if an index was added later.
+    layout: Option<Layout>,
 }
 
+/// One index of a table.
 #[derive(Debug, Clone, Copy)]
-struct Index {
+pub(super) struct Index {
     number: U256,
     field: Span,
     kind: IndexKind,
+    /// Whether the table has gained the index by growing.
+    is_added: bool,
+    /// The highest number of a row that the index lacks, or 0 if it is complete.
+    pub(super) unfilled: u64,
 }
 
 impl Indexes {
     pub(super) fn load(frame: &mut Frame<'_>, table: U256) -> Result<Self> {
-        Ok(Self { slot: table, word: load(frame, slots::offset(table, 1))? })
+        let word = load(frame, slots::offset(table, 1))?;
+        let mut indexes = Self { slot: table, word, unfilled: U256::ZERO, layout: None };
+        if indexes.has_added() {
+            indexes.layout = Layout::load(frame, table)?;
+            let slot = indexes.unfilled_slot(frame)?;
+            indexes.unfilled = load(frame, slot)?;
+        }
+        Ok(indexes)
     }
 
     /// Stores the index declarations of a table.
     pub(super) fn declare(frame: &mut Frame<'_>, table: U256, indexes: &[IContractDatabase::Index]) -> Result<()> {
         let mut word = U256::ZERO;
         for index in indexes.iter().rev() {
-            Span::new(U256::from(index.offset), U256::from(index.length))?;
-            if index.kind == IndexKind::Sorted && index.length > SORTED_BYTES_MAX {
-                return Err(super::limit_exceeded(Limit::SortedIndexBytes, SORTED_BYTES_MAX));
-            }
-            let packed = LENGTH.set_u64(OFFSET.set_u64(U256::ZERO, index.offset.into()), index.length.into());
-            let kind = u64::from(index.kind as u8).saturating_add(1);
-            word = word.wrapping_shl(INDEX_BITS) | KIND.set_u64(packed, kind);
+            word = word.wrapping_shl(INDEX_BITS) | pack(index)?;
         }
         store(frame, slots::offset(table, 1), word)
     }
 
-    fn all(self) -> impl Iterator<Item = Index> {
+    /// Adds indexes to a table whose highest row number is `last`.
+    pub(super) fn append(&self, frame: &mut Frame<'_>, added: &[IContractDatabase::Index], last: u64) -> Result<()> {
+        let mut word = self.word;
+        let mut unfilled = self.unfilled;
+        for (position, index) in (self.all().count()..).zip(added) {
+            word = entry(position).set(word, ADDED.set_u64(pack(index)?, 1));
+            unfilled = entry(position).set_u64(unfilled, last);
+        }
+        store(frame, slots::offset(self.slot, 1), word)?;
+        let slot = self.unfilled_slot(frame)?;
+        store(frame, slot, unfilled)
+    }
+
+    fn unfilled_slot(&self, frame: &mut Frame<'_>) -> Result<U256> {
+        frame.mapping_of(slots::offset(self.slot, 1), U256::ONE)
+    }
+
+    fn all(&self) -> impl Iterator<Item = Index> {
         (0..U256::BITS / INDEX_BITS).map_while(move |position| self.get(position))
     }
 
-    fn get(self, position: usize) -> Option<Index> {
-        let word = self.word.wrapping_shr(position.saturating_mul(INDEX_BITS));
+    /// Returns the indexes that have a row. The others get it when they are filled.
+    fn of_row(&self, row: u64) -> impl Iterator<Item = Index> {
+        self.all().filter(move |index| row > index.unfilled)
+    }
+
+    fn get(&self, position: usize) -> Option<Index> {
+        let word = entry(position).get(self.word);
         let kind = match KIND.get_u64(word) {
             1 => IndexKind::Equal,
             2 => IndexKind::Unique,
@@ -87,11 +125,67 @@ impl Indexes {
             _ => return None,
         };
         let field = Span::new(OFFSET.get(word), LENGTH.get(word)).ok()?;
-        Some(Index { number: U256::from(position), field, kind })
+        let unfilled = entry(position).get_u64(self.unfilled);
+        Some(Index { number: U256::from(position), field, kind, is_added: ADDED.is_set(word), unfilled })
+    }
+
+    /// Returns whether the table has gained an index by growing.
+    pub(super) fn has_added(&self) -> bool {
+        self.all().any(|index| index.is_added)
+    }
+
+    /// Returns whether a change concerns an added index, whose field only the layout can find.
+    pub(super) fn needs_whole_row(&self, change: Span) -> bool {
+        let Some(layout) = &self.layout else { return false };
+        self.all().filter(|index| index.is_added).any(|index| {
+            index.field.overlaps(change) || (index.field.offset >= Column::DISPLACED && layout.may_displace(change))
+        })
+    }
+
+    /// Returns the first index that lacks rows.
+    pub(super) fn first_unfilled(&self) -> Option<Index> {
+        self.all().find(|index| index.unfilled > 0)
+    }
+
+    /// Returns a bound on the number of entries that the indexes lack.
+    pub(super) fn count_unfilled(&self) -> u64 {
+        self.all().map(|index| index.unfilled).sum()
+    }
+
+    /// Adds an older row to an index.
+    ///
+    /// # Errors
+    /// Reverts with `DuplicateRow` if a unique index has the row's value.
+    pub(super) fn fill(&self, frame: &mut Frame<'_>, index: Index, row: u64, key: B256, value: &[u8]) -> Result<()> {
+        let duplicate = IContractDatabase::DuplicateRow { index: index.number.saturating_to(), key };
+        match self.add_entry(frame, index, row, self.value(index, value)?) {
+            Err(PrecompileError::Revert(_)) => Err(PrecompileError::custom(&duplicate)),
+            added => added,
+        }
+    }
+
+    /// Records the highest number of a row that an index still lacks.
+    pub(super) fn set_unfilled(&mut self, frame: &mut Frame<'_>, index: Index, row: u64) -> Result<()> {
+        self.unfilled = entry(index.number.saturating_to()).set_u64(self.unfilled, row);
+        let slot = self.unfilled_slot(frame)?;
+        store(frame, slot, self.unfilled)
+    }
+
+    /// Returns the indexed field of a row, or `None` if the index leaves the row out.
+    ///
+    /// # Errors
+    /// Reverts with `InvalidField` if the row is too short for an index that the table was declared with.
+    fn value(&self, index: Index, value: &[u8]) -> Result<Option<U256>> {
+        let Some(layout) = self.layout.as_ref().filter(|_| index.is_added) else {
+            return index.field.read(value).map(Some).ok_or_else(|| index.field.invalid());
+        };
+        // All older rows share the default of a new column, so it cannot be unique.
+        let skips_default = index.kind == IndexKind::Unique && layout.is_added(index.field);
+        Ok(layout.read(value, index.field).filter(|found| !(skips_default && found.is_zero())))
     }
 
     /// Returns the indexes as they were declared.
-    pub(super) fn to_abi(self) -> Vec<IContractDatabase::Index> {
+    pub(super) fn to_abi(&self) -> Vec<IContractDatabase::Index> {
         let abi = |index: Index| IContractDatabase::Index {
             kind: index.kind,
             offset: u16::try_from(index.field.offset).unwrap_or_default(),
@@ -101,21 +195,21 @@ impl Indexes {
     }
 
     /// Returns whether any index overlaps `field`.
-    pub(super) fn overlap(self, field: Span) -> bool {
+    pub(super) fn overlap(&self, field: Span) -> bool {
         self.all().any(|index| index.field.overlaps(field))
     }
 
     /// Returns how many leading bytes of a row are needed to update the indexes after `change`, or `None` if no index
     /// overlaps it.
-    pub(super) fn bytes_needed(self, change: Span) -> Option<usize> {
+    pub(super) fn bytes_needed(&self, change: Span) -> Option<usize> {
         let overlapping = self.all().filter(|index| index.field.overlaps(change));
         overlapping.map(|index| index.field.end().max(change.end())).max()
     }
 
     /// Adds a new row to all indexes.
-    pub(super) fn insert(self, frame: &mut Frame<'_>, row: u64, value: &[u8]) -> Result<()> {
+    pub(super) fn insert(&self, frame: &mut Frame<'_>, row: u64, value: &[u8]) -> Result<()> {
         for index in self.all() {
-            let value = index.value(value)?;
+            let value = self.value(index, value)?;
             self.add_entry(frame, index, row, value)?;
         }
         Ok(())
@@ -123,16 +217,16 @@ impl Indexes {
 
     /// Updates the indexes for a row whose value changed only within `change`.
     pub(super) fn change(
-        self,
+        &self,
         frame: &mut Frame<'_>,
         row: u64,
         change: Span,
         before: &[u8],
         after: &[u8],
     ) -> Result<()> {
-        for index in self.all().filter(|index| index.field.overlaps(change)) {
-            let before = index.value(before)?;
-            let after = index.value(after)?;
+        for index in self.of_row(row).filter(|index| index.field.overlaps(change)) {
+            let before = self.value(index, before)?;
+            let after = self.value(index, after)?;
             if before != after {
                 self.remove_entry(frame, index, row, before)?;
                 self.add_entry(frame, index, row, after)?;
@@ -142,15 +236,16 @@ impl Indexes {
     }
 
     /// Removes a row from all indexes.
-    pub(super) fn remove(self, frame: &mut Frame<'_>, row: u64, value: &[u8]) -> Result<()> {
-        for index in self.all() {
-            let value = index.value(value)?;
+    pub(super) fn remove(&self, frame: &mut Frame<'_>, row: u64, value: &[u8]) -> Result<()> {
+        for index in self.of_row(row) {
+            let value = self.value(index, value)?;
             self.remove_entry(frame, index, row, value)?;
         }
         Ok(())
     }
 
-    fn add_entry(self, frame: &mut Frame<'_>, index: Index, row: u64, value: U256) -> Result<()> {
+    fn add_entry(&self, frame: &mut Frame<'_>, index: Index, row: u64, value: Option<U256>) -> Result<()> {
+        let Some(value) = value else { return Ok(()) };
         let slot = self.value_slot(frame, index, value)?;
         if index.kind == IndexKind::Unique {
             if !load(frame, slot)?.is_zero() {
@@ -166,7 +261,8 @@ impl Indexes {
         Ok(())
     }
 
-    fn remove_entry(self, frame: &mut Frame<'_>, index: Index, row: u64, value: U256) -> Result<()> {
+    fn remove_entry(&self, frame: &mut Frame<'_>, index: Index, row: u64, value: Option<U256>) -> Result<()> {
+        let Some(value) = value else { return Ok(()) };
         let slot = self.value_slot(frame, index, value)?;
         if index.kind == IndexKind::Unique {
             return store(frame, slot, U256::ZERO);
@@ -179,12 +275,12 @@ impl Indexes {
         Ok(())
     }
 
-    fn value_slot(self, frame: &mut Frame<'_>, index: Index, value: U256) -> Result<U256> {
+    fn value_slot(&self, frame: &mut Frame<'_>, index: Index, value: U256) -> Result<U256> {
         let values = frame.mapping_of(slots::offset(self.slot, 5), index.number)?;
         frame.mapping_of(values, value)
     }
 
-    fn values(self, frame: &mut Frame<'_>, index: Index) -> Result<OrderedSet> {
+    fn values(&self, frame: &mut Frame<'_>, index: Index) -> Result<OrderedSet> {
         let slot = frame.mapping_of(slots::offset(self.slot, 6), index.number)?;
         Ok(OrderedSet::empty(slot, SORTED_LEVELS))
     }
@@ -195,9 +291,9 @@ impl Indexes {
     /// Rows are sorted by value and then by number. `last` is the table's highest row number.
     ///
     /// # Errors
-    /// Reverts with `UnknownIndex`, or with `IndexNotSorted` for a range query on another kind of index.
+    /// Reverts with `UnknownIndex` or `IndexNotFilled`, or with `IndexNotSorted` for a range query on another kind of index.
     pub(super) fn find(
-        self,
+        &self,
         frame: &mut Frame<'_>,
         position: u8,
         from: U256,
@@ -207,6 +303,10 @@ impl Indexes {
     ) -> Result<(Vec<u64>, U256)> {
         let unknown = || PrecompileError::custom(&IContractDatabase::UnknownIndex { index: position });
         let index = self.get(position.into()).ok_or_else(unknown)?;
+        if index.unfilled > 0 {
+            let remaining = U256::from(index.unfilled);
+            return Err(PrecompileError::custom(&IContractDatabase::IndexNotFilled { index: position, remaining }));
+        }
         if index.kind != IndexKind::Sorted {
             if from != to {
                 return Err(PrecompileError::custom(&IContractDatabase::IndexNotSorted { index: position }));
@@ -247,7 +347,7 @@ impl Indexes {
     }
 
     fn find_equal(
-        self,
+        &self,
         frame: &mut Frame<'_>,
         index: Index,
         value: U256,
@@ -276,14 +376,20 @@ impl Indexes {
     }
 }
 
-impl Index {
-    /// Returns the indexed field of a row.
-    ///
-    /// # Errors
-    /// Reverts with `InvalidField` if the row is too short.
-    fn value(self, value: &[u8]) -> Result<U256> {
-        self.field.read(value).ok_or_else(|| self.field.invalid())
+/// Returns the bits of an index in the words that have one entry for each.
+fn entry(position: usize) -> Field {
+    let bits = |count: usize| u16::try_from(count.saturating_mul(INDEX_BITS)).unwrap_or(u16::MAX);
+    Field::new(bits(position), bits(1))
+}
+
+/// Validates and encodes the declaration of an index.
+fn pack(index: &IContractDatabase::Index) -> Result<U256> {
+    Span::new(U256::from(index.offset), U256::from(index.length))?;
+    if index.kind == IndexKind::Sorted && index.length > SORTED_BYTES_MAX {
+        return Err(super::limit_exceeded(Limit::SortedIndexBytes, SORTED_BYTES_MAX));
     }
+    let packed = LENGTH.set_u64(OFFSET.set_u64(U256::ZERO, index.offset.into()), index.length.into());
+    Ok(KIND.set_u64(packed, u64::from(index.kind as u8).saturating_add(1)))
 }
 
 fn rows_at(slot: U256) -> OrderedSet {

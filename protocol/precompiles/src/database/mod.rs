@@ -6,10 +6,12 @@
 //! add, put, find, ...  ──► tables     rows by key and in insertion order
 //!                      │  ├─► rows       a value in a slot or a blob
 //!                      │  └─► indexes    rows by field
+//! grow, fillIndexes    ──► growth     further columns and indexes, whose places `layout` finds
 //! append, range, ...   ──► series     entries by time, packed into chunks
 //!                      └────► ordered_set   successor and predecessor queries in a bounded number of slots
 //! setProvider          ──► providers  the keys and policies that verify a thing's data
 //! verify...            ──► proofs     verification of content and attestation tokens
+//! proveSegment         ──► segments   the proven parts of large blocks
 //! fetch...             ──► fetch      the same verification for responses to requests
 //! ```
 //!
@@ -21,19 +23,23 @@
 //! 1     mapping(bytes32 database => mapping(bytes32 table => Table))           tables.rs
 //! 2     mapping(bytes32 database => mapping(bytes32 series => Series))         series.rs
 //! 3     mapping(bytes32 provider => Provider)                                  providers.rs
+//! 4     mapping(bytes32 digest => Block)                                       segments.rs
 //! ```
 //!
 //! The number of slots that a function accesses does not grow with the size of a table or series, because
 //! [`ordered_set`] has a fixed number of levels. Reads need no permission, since the state of a chain is public.
 mod chunks;
 mod fetch;
+mod growth;
 mod indexes;
+mod layout;
 mod ordered_set;
 mod owners;
 mod proofs;
 mod providers;
 mod queries;
 mod rows;
+mod segments;
 mod series;
 mod series_functions;
 mod table_functions;
@@ -63,6 +69,7 @@ const DATABASES: U256 = U256::ZERO;
 const TABLES: U256 = U256::from_limbs([1, 0, 0, 0]);
 const SERIES: U256 = U256::from_limbs([2, 0, 0, 0]);
 const PROVIDERS: U256 = U256::from_limbs([3, 0, 0, 0]);
+const BLOCKS: U256 = U256::from_limbs([4, 0, 0, 0]);
 
 /// The Contract Database precompile.
 pub struct ContractDatabase;
@@ -81,6 +88,9 @@ impl Precompile for ContractDatabase {
             abi::writersCall::SELECTOR => frame.dispatch(View, owners::writers),
             abi::declareCall::SELECTOR => frame.dispatch(Write, table_functions::declare),
             abi::columnsOfCall::SELECTOR => frame.dispatch(View, table_functions::columns_of),
+            abi::growCall::SELECTOR => frame.dispatch(Write, growth::grow),
+            abi::growOnAcceptCall::SELECTOR => frame.dispatch(Write, growth::grow_on_accept),
+            abi::fillIndexesCall::SELECTOR => frame.dispatch(Write, growth::fill_indexes),
             abi::addCall::SELECTOR => frame.dispatch(Write, table_functions::add),
             abi::putCall::SELECTOR => frame.dispatch(Write, table_functions::put),
             abi::putManyCall::SELECTOR => frame.dispatch(Write, table_functions::put_many),
@@ -105,6 +115,8 @@ impl Precompile for ContractDatabase {
             abi::setProviderCall::SELECTOR => frame.dispatch(Write, providers::set),
             abi::providerOfCall::SELECTOR => frame.dispatch(View, providers::provider_of),
             abi::verifyContentCall::SELECTOR => frame.dispatch(View, proofs::verify_content),
+            abi::proveSegmentCall::SELECTOR => frame.dispatch(Write, segments::prove),
+            abi::provenFromCall::SELECTOR => frame.dispatch(View, segments::proven_from),
             abi::verifyAttestationCall::SELECTOR => frame.dispatch(View, proofs::verify_attestation),
             abi::fetchCall::SELECTOR => frame.dispatch(Payable, fetch::fetch),
             abi::fetchContentCall::SELECTOR => frame.dispatch(Payable, fetch::fetch_content),

@@ -6,12 +6,13 @@
 //!           +2 mapping(uint256 term => Writer[])
 //!           +3 mapping(bytes32 writer => uint256)   position in that list, starting at 1;
 //!              writer: keccak256(abi.encode(uint256 term, bytes32 table, address account))
+//!           +4 mapping(address => the tables that grow when it accepts)   growth.rs
 //! Writer    +0 address account   +1 bytes32 table
 //! ```
 //!
 //! Ownership is transferred in two steps: the owner makes an offer, and the recipient accepts it. Writers belong to a
 //! term, so a new owner starts without writers.
-use super::{DATABASES, IContractDatabase, Result, emit, load, page_entries, store};
+use super::{DATABASES, IContractDatabase, Result, emit, growth, load, page_entries, store};
 use crate::{
     Frame, PrecompileError,
     error::not_authorized,
@@ -41,7 +42,7 @@ impl Database {
         Ok((!head.is_zero()).then_some(Self { id, slot, head }))
     }
 
-    fn load(frame: &mut Frame<'_>, id: B256) -> Result<Self> {
+    pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<Self> {
         let unknown = || PrecompileError::custom(&IContractDatabase::UnknownDatabase { database: id });
         Self::find(frame, id)?.ok_or_else(unknown)
     }
@@ -74,6 +75,11 @@ impl Database {
     /// Returns the level of detail of the database's events.
     pub(super) fn events(&self) -> Events {
         Events::try_from(EVENTS.get(self.head).byte(0)).unwrap_or(Events::Keys)
+    }
+
+    /// Returns the slot of the growth that the caller has planned.
+    pub(super) fn planned_growth(&self, frame: &mut Frame<'_>) -> Result<U256> {
+        frame.mapping_of_account(slots::offset(self.slot, 4), frame.call().caller)
     }
 
     fn owner(&self) -> Address {
@@ -149,6 +155,9 @@ pub(super) fn accept(
     let head = TERM.set(OWNER.set_address(database.head, owner), database.term().saturating_add(U256::ONE));
     store(frame, database.slot, head)?;
     emit(frame, &IContractDatabase::OwnerSet { database: database.id, owner })?;
+    if frame.rules().features.growing_tables {
+        growth::apply_planned(frame, &database)?;
+    }
     Ok(IContractDatabase::acceptReturn {})
 }
 

@@ -1,17 +1,39 @@
 //! Verifies content against its identifier, and attestation tokens against a policy.
-use super::{IContractDatabase, Result};
+use super::{IContractDatabase, Result, segments};
 use crate::{Frame, PrecompileError, meter::GasMeter};
 use alloy_primitives::{Bytes, U256};
-use pervade_attestation::{AttestationError, ContentId, Policy, verify_file};
+use pervade_attestation::{AttestationError, ContentId, Policy, verify_excerpts, verify_file};
 use pervade_contracts::IPrecompile::{self, Limit};
 
 /// Verifies all blocks and returns the requested range of the file.
 pub(super) fn verify_content(frame: &mut Frame<'_>, call: IContractDatabase::verifyContentCall) -> Result<Bytes> {
-    let blocks: Vec<&[u8]> = call.blocks.iter().map(AsRef::as_ref).collect();
-    let mut meter = GasMeter(frame);
-    let data = ContentId::parse(&call.cid)
-        .and_then(|id| verify_file(&id, call.offset, u64::from(call.length), &blocks, &mut meter));
-    data.map(Bytes::from).map_err(|error| verification_revert(error, &IContractDatabase::InvalidContent {}))
+    read_range(frame, &call.cid, call.offset, call.length, &call.blocks)
+}
+
+/// Returns the range of a file that the blocks prove.
+///
+/// # Errors
+/// Reverts with `InvalidContent` or `LimitExceeded` if the blocks do not verify.
+pub(super) fn read_range(
+    frame: &mut Frame<'_>,
+    cid: &[u8],
+    offset: u64,
+    length: u32,
+    blocks: &[Bytes],
+) -> Result<Bytes> {
+    let invalid = |error| verification_revert(error, &IContractDatabase::InvalidContent {});
+    let id = ContentId::parse(cid).map_err(invalid)?;
+    let blocks: Vec<&[u8]> = blocks.iter().map(AsRef::as_ref).collect();
+    if !frame.rules().features.content_excerpts {
+        return verify_file(&id, offset, length.into(), &blocks, &mut GasMeter(frame))
+            .map(Bytes::from)
+            .map_err(invalid);
+    }
+    let range = verify_excerpts(&id, offset, length.into(), &blocks, &mut GasMeter(frame)).map_err(invalid)?;
+    for midstate in range.assumed {
+        segments::check_proven(frame, midstate)?;
+    }
+    Ok(range.data.into())
 }
 
 /// Verifies a token against a policy at the block time, and returns its claims.

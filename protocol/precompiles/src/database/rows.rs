@@ -3,7 +3,7 @@
 //! ```text
 //! +0  the first bytes of the value, left-aligned
 //!     bits 8-39  the row number, if the table has custom keys; then 27 bytes of the value fit, otherwise 31
-//!     bit  7     an index covers some of the inline bytes
+//!     bit  7     an index covers some of the inline bytes, or the row is in an index that was added later
 //!     bit  6     the table has custom keys
 //!     bits 0-5   0: no row; 1 to 32: the length plus one, and the whole value is inline;
 //!                33: the slot is full and the rest is a blob; 34: the whole value is a blob
@@ -46,7 +46,7 @@ pub(super) struct Row {
 pub(super) struct RowMetadata {
     /// The row number, if the row has a custom key.
     pub(super) number: Option<u64>,
-    /// Whether an index covers some of the inline bytes.
+    /// Whether an index covers some of the inline bytes, or was added later.
     pub(super) indexed: bool,
 }
 
@@ -135,33 +135,30 @@ impl Row {
     }
 
     /// Returns a field of the value. The blob is not read if the field is inline.
-    ///
-    /// # Errors
-    /// Reverts with `InvalidField` if the value is too short.
-    pub(super) fn field(&self, frame: &mut Frame<'_>, field: Span) -> Result<U256> {
+    /// Returns `None` if the value is too short.
+    pub(super) fn field(&self, frame: &mut Frame<'_>, field: Span) -> Result<Option<U256>> {
         if let Some(found) = field.read(&self.inline()) {
-            return Ok(found);
+            return Ok(Some(found));
         }
         let value = if self.splits().is_some() { self.value(frame)? } else { None };
-        value.and_then(|value| field.read(&value)).ok_or_else(|| field.invalid())
+        Ok(value.and_then(|value| field.read(&value)))
     }
 
-    /// Overwrites a field of the value.
-    ///
-    /// # Errors
-    /// Reverts with `InvalidField` if the value is too short.
-    pub(super) fn set_field(&mut self, frame: &mut Frame<'_>, field: Span, to: U256) -> Result<()> {
+    /// Overwrites a field of the value. Returns `false` if the value is too short.
+    pub(super) fn set_field(&mut self, frame: &mut Frame<'_>, field: Span, to: U256) -> Result<bool> {
         let mut inline = self.inline();
         if field.replace(&mut inline, to) {
             let metadata = self.word & U256::MAX.wrapping_shr(inline.len().saturating_mul(8));
-            return self.set_word(frame, slots::left_aligned(&inline) | metadata);
+            self.set_word(frame, slots::left_aligned(&inline) | metadata)?;
+            return Ok(true);
         }
-        let Some(splits) = self.splits() else { return Err(field.invalid()) };
+        let Some(splits) = self.splits() else { return Ok(false) };
         let mut value = self.value(frame)?.unwrap_or_default().to_vec();
         if !field.replace(&mut value, to) {
-            return Err(field.invalid());
+            return Ok(false);
         }
-        self.set_value(frame, &value.into(), splits)
+        self.set_value(frame, &value.into(), splits)?;
+        Ok(true)
     }
 
     /// Writes the whole value. If `splits` is set, a long value starts inline.
@@ -184,6 +181,11 @@ impl Row {
         let metadata = self.word & U256::MAX.wrapping_shr(capacity.saturating_mul(8));
         let first = slots::left_aligned(value.get(..inline).unwrap_or_default());
         self.set_word(frame, EXTENT.set_u64(first | metadata, extent))
+    }
+
+    /// Makes every later write of the row look at the indexes.
+    pub(super) fn mark_indexed(&mut self, frame: &mut Frame<'_>) -> Result<()> {
+        self.set_word(frame, INDEXED.set_u64(self.word, 1))
     }
 
     /// Deletes the row.

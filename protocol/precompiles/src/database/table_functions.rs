@@ -5,7 +5,7 @@ use super::{
     load, no_value,
     rows::Span,
     store,
-    tables::{Page, Table},
+    tables::{FieldWrite, Page, Table},
 };
 use crate::{
     Frame,
@@ -23,8 +23,7 @@ pub(super) fn declare(frame: &mut Frame<'_>, call: abi::declareCall) -> Result<a
     let mut table = Table::find(frame, database, name)?;
     table.declare(frame, !indexes.is_empty())?;
     Indexes::declare(frame, table.slot, &indexes)?;
-    let hash = frame.keep_content(columns.clone().into_bytes())?;
-    store(frame, slots::offset(table.slot, 2), slots::word(hash))?;
+    write_columns(frame, &table, &columns)?;
     emit(frame, &abi::Declared { database, table: name, columns })?;
     Ok(abi::declareReturn {})
 }
@@ -33,6 +32,12 @@ pub(super) fn columns_of(frame: &mut Frame<'_>, call: abi::columnsOfCall) -> Res
     let table = Table::find(frame, call.database, call.table)?;
     let columns = read_columns(frame, &table)?;
     Ok(abi::columnsOfReturn { columns, indexes: Indexes::load(frame, table.slot)?.to_abi() })
+}
+
+/// Stores the column declaration.
+pub(super) fn write_columns(frame: &mut Frame<'_>, table: &Table, columns: &str) -> Result<()> {
+    let hash = frame.keep_content(Bytes::copy_from_slice(columns.as_bytes()))?;
+    store(frame, slots::offset(table.slot, 2), slots::word(hash))
 }
 
 /// Returns the column declaration, or an empty string if the table has none.
@@ -111,22 +116,29 @@ pub(super) fn count(frame: &mut Frame<'_>, call: abi::countCall) -> Result<U256>
 
 pub(super) fn field(frame: &mut Frame<'_>, call: abi::fieldCall) -> Result<U256> {
     let field = Span::new(call.offset, call.length)?;
-    let row = Table::find(frame, call.database, call.table)?.row(frame, call.key)?;
+    let table = Table::find(frame, call.database, call.table)?;
+    let row = table.row(frame, call.key)?;
     if !row.exists() {
         return Err(no_value());
     }
-    row.field(frame, field)
+    table.field(frame, &row, field)
 }
 
 pub(super) fn set_field(frame: &mut Frame<'_>, call: abi::setFieldCall) -> Result<abi::setFieldReturn> {
     let abi::setFieldCall { database, table, key, offset, length, value } = call;
     let field = Span::new(offset, length)?;
     let writable = Database::writable(frame, database, table)?;
-    if !Table::find(frame, database, table)?.set_field(frame, key, field, value)? {
-        return Err(no_value());
+    match Table::find(frame, database, table)?.set_field(frame, key, field, value)? {
+        FieldWrite::NoRow => return Err(no_value()),
+        FieldWrite::InPlace => {
+            let written = || abi::FieldWritten { database, table, key, offset, length, value };
+            emit_write(frame, &writable, table, key, written)?;
+        }
+        // An indexer that patches its copy of the row could not apply the field alone.
+        FieldWrite::WholeRow(value) => {
+            emit_write(frame, &writable, table, key, || abi::Written { database, table, key, value })?;
+        }
     }
-    let written = || abi::FieldWritten { database, table, key, offset, length, value };
-    emit_write(frame, &writable, table, key, written)?;
     Ok(abi::setFieldReturn {})
 }
 
@@ -150,7 +162,8 @@ pub(super) fn column(frame: &mut Frame<'_>, call: abi::columnCall) -> Result<abi
     let (keys, next) = table.scan(frame, page)?;
     let mut fields = Vec::with_capacity(keys.len().saturating_mul(field.length));
     for key in keys {
-        let found = table.row(frame, key)?.field(frame, field)?;
+        let row = table.row(frame, key)?;
+        let found = table.field(frame, &row, field)?;
         fields.extend(found.to_be_bytes::<32>().into_iter().skip(32usize.saturating_sub(field.length)));
     }
     Ok(abi::columnReturn { fields: fields.into(), next })

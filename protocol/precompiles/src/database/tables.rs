@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! Table  +0 bits 0-31 row count, 32-63 last row number, 64 has custom keys, 65 is declared, 66 has indexes
-//!        +1 indexes (indexes.rs)
+//!        +1 indexes (indexes.rs). As a mapping: 0 the layout (layout.rs), 1 the rows that indexes lack
 //!        +2 keccak256 of the column declaration
 //!        +3 mapping(uint32 number => bytes32 key)    only with custom keys
 //!        +4 the numbers of existing rows (ordered_set.rs, initially full)
@@ -18,6 +18,7 @@
 use super::{
     IContractDatabase, Result, TABLES,
     indexes::Indexes,
+    layout::Layout,
     limit_exceeded, load, nested,
     ordered_set::OrderedSet,
     page_entries,
@@ -99,6 +100,36 @@ impl Table {
         self.set_head(frame, INDEXED.set_u64(COLUMNS.set_u64(head, 1), indexed.into()))
     }
 
+    /// Marks the table as declared, and adds indexes that lack its rows so far.
+    pub(super) fn grow(&mut self, frame: &mut Frame<'_>, indexes: &[IContractDatabase::Index]) -> Result<()> {
+        let mut head = COLUMNS.set_u64(self.head(frame)?, 1);
+        if !indexes.is_empty() {
+            Indexes::load(frame, self.slot)?.append(frame, indexes, NUMBERS.get_u64(head))?;
+            head = INDEXED.set_u64(head, 1);
+        }
+        self.set_head(frame, head)
+    }
+
+    /// Adds up to `limit` rows to the first index that lacks some, newest first. Returns a bound on the entries that all
+    /// indexes still lack.
+    pub(super) fn fill_index(&mut self, frame: &mut Frame<'_>, limit: usize) -> Result<u64> {
+        let mut indexes = Indexes::load(frame, self.slot)?;
+        let Some(index) = indexes.first_unfilled() else { return Ok(0) };
+        let mut numbers = self.numbers().downwards(index.unfilled, 1);
+        let mut next = numbers.next(frame)?;
+        for _ in 0..limit {
+            let Some(number) = next else { break };
+            let key = self.key(frame, number)?;
+            let mut row = self.row(frame, key)?;
+            let value = row.value(frame)?.unwrap_or_default();
+            indexes.fill(frame, index, number, key, &value)?;
+            row.mark_indexed(frame)?;
+            next = numbers.next(frame)?;
+        }
+        indexes.set_unfilled(frame, index, next.unwrap_or(0))?;
+        Ok(indexes.count_unfilled())
+    }
+
     /// Adds a row whose key is the next row number.
     pub(super) fn add(&mut self, frame: &mut Frame<'_>, value: &Bytes) -> Result<B256> {
         let number = self.take_number(frame, false)?;
@@ -136,7 +167,7 @@ impl Table {
         if INDEXED.get_u64(head) == 1 {
             let indexes = Indexes::load(frame, self.slot)?;
             indexes.insert(frame, number, value)?;
-            metadata.indexed = indexes.overlap(metadata.inline());
+            metadata.indexed = indexes.overlap(metadata.inline()) || indexes.has_added();
         }
         row.init(metadata);
         row.set_value(frame, value, COLUMNS.get_u64(head) == 1)
@@ -157,14 +188,33 @@ impl Table {
         Ok(number)
     }
 
-    /// Overwrites a field of a row. Returns `false` if the row does not exist.
-    pub(super) fn set_field(&mut self, frame: &mut Frame<'_>, key: B256, field: Span, to: U256) -> Result<bool> {
+    /// Returns a field of an existing row, or its default if the row is older than the column.
+    ///
+    /// # Errors
+    /// Reverts with `InvalidField` if the field lies outside the row and the table's columns.
+    pub(super) fn field(&self, frame: &mut Frame<'_>, row: &Row, field: Span) -> Result<U256> {
+        if let Some(found) = row.field(frame, field)? {
+            return Ok(found);
+        }
+        let layout = Layout::load(frame, self.slot)?.ok_or_else(|| field.invalid())?;
+        let value = row.value(frame)?.unwrap_or_default();
+        layout.read(&value, field).ok_or_else(|| field.invalid())
+    }
+
+    /// Overwrites a field of a row.
+    ///
+    /// # Errors
+    /// Reverts with `InvalidField` if the field lies outside the row and the table's columns.
+    pub(super) fn set_field(&mut self, frame: &mut Frame<'_>, key: B256, field: Span, to: U256) -> Result<FieldWrite> {
         let mut row = self.row(frame, key)?;
         if !row.exists() {
-            return Ok(false);
+            return Ok(FieldWrite::NoRow);
         }
         if row.may_be_indexed(field) {
             let indexes = Indexes::load(frame, self.slot)?;
+            if indexes.needs_whole_row(field) {
+                return self.rewrite(frame, key, &row, field, to);
+            }
             if let Some(needed) = indexes.bytes_needed(field) {
                 let mut before = row.inline();
                 if needed > before.len() {
@@ -176,8 +226,20 @@ impl Table {
                 }
             }
         }
-        row.set_field(frame, field, to)?;
-        Ok(true)
+        if row.set_field(frame, field, to)? {
+            Ok(FieldWrite::InPlace)
+        } else {
+            self.rewrite(frame, key, &row, field, to)
+        }
+    }
+
+    /// Changes a field by writing the whole row of a grown table, with the columns that it has lacked.
+    fn rewrite(&mut self, frame: &mut Frame<'_>, key: B256, row: &Row, field: Span, to: U256) -> Result<FieldWrite> {
+        let layout = Layout::load(frame, self.slot)?.ok_or_else(|| field.invalid())?;
+        let before = row.value(frame)?.unwrap_or_default();
+        let value = layout.replace(&before, field, to).ok_or_else(|| field.invalid())?.into();
+        self.put(frame, key, &value)?;
+        Ok(FieldWrite::WholeRow(value))
     }
 
     /// Removes a row. Returns `false` if it does not exist.
@@ -242,6 +304,16 @@ impl Table {
         }
         Ok((keys, U256::ZERO))
     }
+}
+
+/// The result of overwriting a field.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum FieldWrite {
+    NoRow,
+    /// Only the bytes of the field have changed.
+    InPlace,
+    /// The row has this value now.
+    WholeRow(Bytes),
 }
 
 /// The pagination arguments of a query.

@@ -8,6 +8,8 @@
 //! ```
 //!
 //! A page uses as many words as its values need. A typical message therefore writes one slot.
+//!
+//! A value is stored under the revision of the model that has added its property, where all later revisions find it.
 use super::{
     ISemantics, LATEST, models,
     observations::to_abi,
@@ -50,7 +52,7 @@ pub(crate) struct LatestKey {
 pub(crate) type PreviousTimes = Vec<([B256; 2], u64)>;
 
 impl<'a> LatestValues<'a> {
-    /// Locates the values. `properties` are those of the key's model.
+    /// Locates the values. `properties` are those that the key's model has added.
     pub(super) fn at(
         frame: &mut Frame<'_>,
         key: LatestKey,
@@ -201,13 +203,20 @@ fn data_length(entry: PageEntry) -> usize {
     entry.number.into_raw().saturating_to()
 }
 
-/// Loads the properties of a model. A model that is not defined has none, and so no values.
-fn properties(frame: &mut Frame<'_>, model: B256) -> Result<Vec<Property>, PrecompileError> {
-    match models::load(frame, model) {
-        Ok(model) => Ok(model.properties().to_vec()),
-        Err(PrecompileError::Revert(_)) => Ok(Vec::new()),
-        Err(error) => Err(error),
+/// Finds the revision of the key's model that has added a property. Returns its key, and the properties that it has
+/// added. A model that is not defined has none, and so no values.
+fn locate(
+    frame: &mut Frame<'_>,
+    key: LatestKey,
+    property: B256,
+) -> Result<(LatestKey, Vec<Property>), PrecompileError> {
+    let Some(found) = models::find(frame, key.model)? else { return Ok((key, Vec::new())) };
+    for (model, added) in found.lineage.revisions().zip(found.definition.revisions()) {
+        if added.iter().any(|known| known.id == property) {
+            return Ok((LatestKey { model, ..key }, added.to_vec()));
+        }
     }
+    Ok((key, Vec::new()))
 }
 
 /// Returns the Unix millisecond of a property's stored value, even if its source has stopped keeping latest values.
@@ -216,7 +225,7 @@ pub(crate) fn latest_time_ms(
     key: LatestKey,
     property: B256,
 ) -> Result<Option<u64>, PrecompileError> {
-    let properties = properties(frame, key.model)?;
+    let (key, properties) = locate(frame, key, property)?;
     let values = LatestValues::at(frame, key, &properties)?;
     match values.index_of(property).map(|index| values.entry(frame, index)) {
         Some(Ok(entry)) => Ok(Some(entry.stamp.time_ms)),
@@ -230,8 +239,8 @@ pub(super) fn value(
     call: ISemantics::latestCall,
 ) -> Result<ISemantics::Observation, PrecompileError> {
     let generation = latest_generation(frame, call.source)?;
-    let properties = properties(frame, call.model)?;
     let key = LatestKey { source: call.source, generation, subject: call.subject, model: call.model };
+    let (key, properties) = locate(frame, key, call.property)?;
     let values = LatestValues::at(frame, key, &properties)?;
     let index = values.index_of(call.property).ok_or_else(no_value)?;
     let property = properties.get(index).ok_or_else(no_value)?;
@@ -260,8 +269,8 @@ pub(super) fn trust_level(
     call: ISemantics::trustLevelOfCall,
 ) -> Result<ISemantics::TrustLevel, PrecompileError> {
     let generation = latest_generation(frame, call.source)?;
-    let properties = properties(frame, call.model)?;
     let key = LatestKey { source: call.source, generation, subject: call.subject, model: call.model };
+    let (key, properties) = locate(frame, key, call.property)?;
     let values = LatestValues::at(frame, key, &properties)?;
     let entry = values.entry(frame, values.index_of(call.property).ok_or_else(no_value)?)?;
     ISemantics::TrustLevel::try_from(entry.stamp.trust_level).map_err(|_| no_value())

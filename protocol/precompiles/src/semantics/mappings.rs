@@ -2,7 +2,9 @@
 use super::{
     ISemantics, MAPPINGS, StoredDocument,
     errors::{revert, unknown_mapping},
-    load_document, models, store_document,
+    load_document,
+    models::{self, LoadedModel, ModelLineage},
+    store_document,
 };
 use crate::{Frame, PrecompileError, error::check_limit};
 use alloy_primitives::{B256, Bytes};
@@ -49,7 +51,7 @@ pub(super) fn define(frame: &mut Frame<'_>, call: ISemantics::defineMappingCall)
     }
     check_limit(Limit::MappingBytes, call.program.len(), frame.rules().mapping.program_bytes_max)?;
     charge_compiling(frame, call.program.len())?;
-    let model = models::load(frame, call.model)?;
+    let model = models::load(frame, call.model)?.definition;
     Mapping::compile_with(&model, format(call.format)?, &call.program, frame.rules()).map_err(revert)?;
     store_document(frame, slot, &document)?;
     let event = ISemantics::MappingDefined { mappingId: id, model: call.model, format: call.format };
@@ -73,7 +75,8 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<LoadedMapping, Pre
     let (version, (model_id, form, program)) = document(frame, id)?;
     let program_bytes = program.len();
     charge_compiling(frame, program_bytes)?;
-    let source = MappingSource { version, model: models::load(frame, model_id)?, format: form, program };
+    let LoadedModel { lineage, definition } = models::load(frame, model_id)?;
+    let source = MappingSource { version, model: definition, format: form, program };
     let known = COMPILED.lock().get(&id).filter(|(known, _)| *known == source).map(|(_, mapping)| mapping.clone());
     let mapping = match known {
         Some(mapping) => mapping,
@@ -87,14 +90,14 @@ pub(super) fn load(frame: &mut Frame<'_>, id: B256) -> Result<LoadedMapping, Pre
             mapping
         }
     };
-    Ok(LoadedMapping { id, model: model_id, mapping, program_bytes })
+    Ok(LoadedMapping { id, model: lineage, mapping, program_bytes })
 }
 
 /// A compiled mapping.
 #[derive(Clone)]
 pub(super) struct LoadedMapping {
     pub(super) id: B256,
-    pub(super) model: B256,
+    pub(super) model: ModelLineage,
     pub(super) mapping: Arc<Mapping>,
     pub(super) program_bytes: usize,
 }

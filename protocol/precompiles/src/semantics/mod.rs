@@ -11,7 +11,7 @@
 //!
 //! ```text
 //! slot  content
-//! 0     mapping(bytes32 model => Document)         abi.encode(iri, properties)
+//! 0     mapping(bytes32 model => Document)         abi.encode(iri, properties), and `earlier` for an extension
 //! 1     mapping(bytes32 mappingId => Document)     abi.encode(model, format, program)
 //!         Document: +0 bits 0-63 length, 64-79 the protocol version that defined it; +1 the value (Frame::store_value)
 //! 2     mapping(bytes32 key => Latest)             key = keccak256(abi.encode(source, subject, model)); see `latest`
@@ -34,6 +34,7 @@ mod tests;
 
 pub(crate) use latest::{LatestKey, PreviousTimes, latest_time_ms};
 pub use mappings::clear_mapping_cache;
+pub use models::ModelLineage;
 pub(crate) use observations::{Provenance, count_logs};
 pub use queries::{StoredMapping, binding, mapping, mapping_bytes, mapping_documents};
 pub(crate) use responses::{PayloadDecoder, encode, is_defined};
@@ -61,6 +62,8 @@ impl Precompile for Semantics {
         match frame.active_selector(SEMANTICS_ADDRESS)? {
             abi::defineModelCall::SELECTOR => frame.dispatch(Access::Write, models::define),
             abi::modelOfCall::SELECTOR => frame.dispatch(Access::View, models::model_of),
+            abi::extendModelCall::SELECTOR => frame.dispatch(Access::Write, models::extend),
+            abi::revisionsOfCall::SELECTOR => frame.dispatch(Access::View, models::revisions_of),
             abi::defineMappingCall::SELECTOR => frame.dispatch(Access::Write, mappings::define),
             abi::mappingOfCall::SELECTOR => frame.dispatch(Access::View, mappings::mapping_of),
             abi::normalizeCall::SELECTOR => frame.dispatch(Access::View, |frame, call: abi::normalizeCall| {

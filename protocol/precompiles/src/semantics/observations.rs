@@ -72,7 +72,7 @@ pub(crate) fn observe(
         &decoded,
         Provenance { trust_level: TrustLevel::None, possible_duplicate: false },
     )?;
-    Ok((loaded.model, decoded.observations))
+    Ok((loaded.model.id, decoded.observations))
 }
 
 /// Stores the latest values of a generation of `source`.
@@ -86,9 +86,10 @@ pub(super) fn store_latest(
 ) -> Result<PreviousTimes, PrecompileError> {
     let mut previous = PreviousTimes::new();
     for (subject, observations) in group_by(&decoded.observations, |observation| observation.subject) {
-        let key = LatestKey { source, generation, subject, model: loaded.model };
-        let values = LatestValues::at(frame, key, loaded.mapping.model().properties())?;
-        values.update(frame, &observations, trust_level as u8, &mut previous)?;
+        for (model, properties) in loaded.model.revisions().zip(loaded.mapping.model().revisions()) {
+            let values = LatestValues::at(frame, LatestKey { source, generation, subject, model }, properties)?;
+            values.update(frame, &observations, trust_level as u8, &mut previous)?;
+        }
     }
     Ok(previous)
 }

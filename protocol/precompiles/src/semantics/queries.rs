@@ -1,5 +1,5 @@
 //! Read-only mapping queries for the rest of the node.
-use super::{bindings, mappings};
+use super::{ModelLineage, bindings, mappings};
 use crate::{Frame, PrecompileError};
 use alloy_primitives::{Address, B256};
 use pervade_semantics::Mapping;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone)]
 pub struct StoredMapping {
     /// The ID of the mapping's model.
-    pub model: B256,
+    pub model: ModelLineage,
     /// The compiled mapping.
     pub mapping: Arc<Mapping>,
     /// The size of the mapping document in bytes.

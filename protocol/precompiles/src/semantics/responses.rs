@@ -34,9 +34,9 @@ impl PayloadDecoder {
         mappings::load(frame, mapping).map(Self)
     }
 
-    /// Returns the ID of the mapping's model.
-    pub(crate) fn model(&self) -> B256 {
-        self.0.model
+    /// Returns the IDs of the mapping's model and of its earlier revisions.
+    pub(crate) fn model(&self) -> &super::ModelLineage {
+        &self.0.model
     }
 
     /// Returns the compiled mapping, for use off chain.

@@ -29,7 +29,7 @@ pub(crate) const RULES: Rules = Rules {
         "Xml",
         "MBus",
     ],
-    features: Features { owed_firings: false },
+    features: Features { owed_firings: false, uncut_numbers: false, content_excerpts: false, growing_tables: false },
     limits: Limits {
         page_entries_max: 256,
         description_bytes_max: 16_384,

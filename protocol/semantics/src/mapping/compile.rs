@@ -21,7 +21,7 @@ use crate::{
     protobuf::Schema,
     text::{LinePatterns, Pattern},
 };
-use pervade_rules::{MappingLimits, Rules};
+use pervade_rules::Rules;
 
 /// The members that any mapping document may have.
 const DOCUMENT: [&str; 5] = ["description", "model", "format", "observations", "content"];
@@ -111,7 +111,7 @@ pub(super) fn document(
         _ => None,
     };
     let schema = if format == Format::Protobuf { Some(schema(members)?) } else { None };
-    let lines = LinePatterns { patterns: patterns(members, limits)?, inline: Vec::new() };
+    let lines = LinePatterns { patterns: patterns(members, protocol)?, inline: Vec::new() };
     let parameters =
         |signature: &Signature| signature.parameters.iter().map(|parameter| parameter.name.clone()).collect();
     let parameters = signature.as_ref().map(parameters).or_else(|| schema.as_ref().map(Schema::names));
@@ -175,7 +175,8 @@ pub(super) fn document(
 }
 
 /// Compiles the line patterns of a text mapping.
-fn patterns(members: Members<'_>, limits: &MappingLimits) -> Result<Vec<Pattern>, Error> {
+fn patterns(members: Members<'_>, protocol: &Rules) -> Result<Vec<Pattern>, Error> {
+    let limits = &protocol.mapping;
     let list = members.array("lines")?.unwrap_or_default();
     if list.len() > limits.rules_max {
         return Err(Error::limit("patterns of a mapping", limits.rules_max));
@@ -184,7 +185,7 @@ fn patterns(members: Members<'_>, limits: &MappingLimits) -> Result<Vec<Pattern>
         let invalid = |reason: String| members.invalid(&format!("lines/{position}"), reason);
         let text =
             value.as_text().ok_or_else(|| invalid("must be a pattern, such as \"{time};{temperature}\"".to_owned()))?;
-        let pattern = Pattern::parse(text).map_err(invalid)?;
+        let pattern = Pattern::parse(text, protocol).map_err(invalid)?;
         if pattern.names().any(str::is_empty) {
             return Err(invalid("values in line patterns must be named; use {*} to skip one".to_owned()));
         }

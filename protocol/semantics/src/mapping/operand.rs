@@ -16,6 +16,7 @@ use crate::{
     raw_value::{RawValue, groups_thousands, with_point},
     text::{Pattern, charge_match},
 };
+use pervade_rules::Rules;
 
 /// A value source and its transformations. They are applied in this order: `match`, `point`, `absent`, `default`,
 /// `enum`, `table`, `scale`, `add`. An aggregate applies them to each element.
@@ -114,7 +115,7 @@ impl Operand {
             }
         };
         context.in_each = in_each;
-        Ok(Self { aggregate, ..Self::from(source, members)? })
+        Ok(Self { aggregate, ..Self::from(source, members, context.protocol)? })
     }
 
     /// Compiles an operand whose selector is the member `name`. Without that member, falls back to [`Self::compile`].
@@ -132,10 +133,11 @@ impl Operand {
             return Self::standalone(value, &members.at(name), context);
         }
         members.forbid(&["value", "compute", "with", "constant"], &format!("cannot be combined with {name}"))?;
-        Self::from(OperandSource::Select(context.selector(value, &members.at(name))?), members)
+        let source = OperandSource::Select(context.selector(value, &members.at(name))?);
+        Self::from(source, members, context.protocol)
     }
 
-    fn from(source: OperandSource, members: Members<'_>) -> Result<Self, Error> {
+    fn from(source: OperandSource, members: Members<'_>, protocol: &Rules) -> Result<Self, Error> {
         let default = members.get("default").map(|value| {
             let raw_value = RawValue::from_value(value).ok().flatten();
             raw_value.ok_or_else(|| members.invalid("default", "must be a number, string or boolean"))
@@ -160,7 +162,7 @@ impl Operand {
         Ok(Self {
             source,
             aggregate: None,
-            part: members.text("match")?.map(|text| part(text, &members.at("match"))).transpose()?,
+            part: members.text("match")?.map(|text| part(text, &members.at("match"), protocol)).transpose()?,
             point,
             default: default.transpose()?,
             missing: missing.map(Box::from),

@@ -194,7 +194,7 @@ impl CompileContext<'_> {
 
     /// Compiles a pattern that appears inline in a rule. Identical patterns are matched only once.
     fn inline_pattern(&mut self, text: &str, at: &str) -> Result<Selector, Error> {
-        let pattern = part(text, at)?;
+        let pattern = part(text, at, self.protocol)?;
         if let Some((name, _)) = self.lines.inline.iter().find(|(_, known)| *known == pattern) {
             return Ok(Selector::Field(name.clone()));
         }
@@ -222,8 +222,8 @@ impl CompileContext<'_> {
 }
 
 /// Compiles a pattern with exactly one unnamed placeholder, such as `{} °C`.
-pub(crate) fn part(text: &str, at: &str) -> Result<Pattern, Error> {
-    let pattern = Pattern::parse(text).map_err(|reason| Error::mapping(at, reason))?;
+pub(crate) fn part(text: &str, at: &str, protocol: &Rules) -> Result<Pattern, Error> {
+    let pattern = Pattern::parse(text, protocol).map_err(|reason| Error::mapping(at, reason))?;
     match pattern.names().collect::<Vec<_>>().as_slice() {
         [""] => Ok(pattern),
         _ => Err(Error::mapping(at, "must have exactly one {} placeholder for the value; use {*} as a wildcard")),

@@ -2,9 +2,11 @@
 //!
 //! Each line is matched against the patterns in `lines`, where the first match wins, and against every inline pattern
 //! of the rules. The captured values become the fields of that line.
+mod number;
 mod pattern;
 
-pub(crate) use pattern::{Pattern, number_end};
+pub(crate) use number::number_end;
+pub(crate) use pattern::Pattern;
 
 use crate::{error::Error, meter::Work};
 use std::{borrow::Cow, collections::BTreeMap};
@@ -102,7 +104,7 @@ mod tests {
 
     #[test]
     fn each_pattern_pays_for_each_line_that_is_not_blank() {
-        let patterns = vec![Pattern::parse("T={t}").unwrap(), Pattern::parse("{h}").unwrap()];
+        let patterns = ["T={t}", "{h}"].map(|text| Pattern::parse(text, Rules::LATEST).unwrap()).to_vec();
         let lines = LinePatterns { patterns, inline: Vec::new() };
         let prices = &Rules::LATEST.work;
         let mut counter = WorkCounter::default();

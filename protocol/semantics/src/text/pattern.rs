@@ -10,7 +10,9 @@
 //!
 //! A pattern must match the whole input. A placeholder ends at the first occurrence of the next pattern element, so
 //! matching needs no backtracking. Whitespace around values and at both ends is ignored.
+use super::number::{number_end, written_number_end};
 use crate::limits::SELECTOR_BYTES_MAX;
+use pervade_rules::Rules;
 
 /// A compiled text pattern.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,17 +43,19 @@ enum CaptureName {
 enum CaptureWidth {
     /// Extends to the next pattern element.
     Open,
-    /// Matches an optional sign, digits and an optional fraction.
+    /// Matches an optional sign, digits and an optional fraction after a dot, whatever follows.
+    PlainNumber,
+    /// Matches a number to its end, with any decimal comma, thousands separators and exponent.
     Number,
     Characters(usize),
 }
 
 impl Pattern {
-    /// Compiles a pattern.
+    /// Compiles a pattern under the rules that define its mapping.
     ///
     /// # Errors
     /// Returns a message that describes the problem.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, rules: &Rules) -> Result<Self, String> {
         if text.len() > SELECTOR_BYTES_MAX {
             return Err(format!("pattern is longer than {SELECTOR_BYTES_MAX} bytes"));
         }
@@ -67,7 +71,7 @@ impl Pattern {
                 continue;
             }
             let (inside, tail) = after.split_once('}').ok_or("unclosed brace; use {{ for a literal brace")?;
-            items.push(value(inside)?);
+            items.push(value(inside, rules)?);
             rest = tail;
         }
         push(&mut items, rest);
@@ -113,9 +117,11 @@ impl Pattern {
                 PatternItem::Space => Some(rest.trim_start()).filter(|trimmed| trimmed.len() < rest.len())?,
                 PatternItem::Value { name, size } => {
                     let rest = rest.trim_start();
+                    let following = self.0.get(position.saturating_add(1)..).unwrap_or_default();
                     let end = match size {
-                        CaptureWidth::Open => end(rest, self.0.get(position.saturating_add(1)..).unwrap_or_default())?,
-                        CaptureWidth::Number => number_end(rest)?,
+                        CaptureWidth::Open => end(rest, following)?,
+                        CaptureWidth::PlainNumber => number_end(rest)?,
+                        CaptureWidth::Number => end_of_number(rest, following.first())?,
                         CaptureWidth::Characters(count) => {
                             rest.char_indices().map(|(at, _)| at).chain([rest.len()]).nth(*count)?
                         }
@@ -151,11 +157,12 @@ fn trimmed(item: PatternItem) -> PatternItem {
 }
 
 /// Parses the contents of a placeholder: a name and an optional width.
-fn value(inside: &str) -> Result<PatternItem, String> {
+fn value(inside: &str, rules: &Rules) -> Result<PatternItem, String> {
     let (name, size) = inside.split_once(':').unwrap_or((inside, ""));
     let size = match size {
         "" => CaptureWidth::Open,
-        "number" => CaptureWidth::Number,
+        "number" if rules.features.uncut_numbers => CaptureWidth::Number,
+        "number" => CaptureWidth::PlainNumber,
         count => match count.parse() {
             Ok(count) if (1..=SELECTOR_BYTES_MAX).contains(&count) => CaptureWidth::Characters(count),
             _ => return Err(format!("{{{inside}}}: expected \"number\" or a character count after the colon")),
@@ -186,18 +193,16 @@ fn end(text: &str, following: &[PatternItem]) -> Option<usize> {
     }
 }
 
-/// Returns the length of the number at the start of `text`, if there is one.
-pub(crate) fn number_end(text: &str) -> Option<usize> {
-    let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
-    let unsigned = text.strip_prefix(['+', '-']).map_or(text, |rest| rest.trim_start_matches(' '));
-    let whole = digits(unsigned);
-    let fraction = unsigned.get(whole..)?.strip_prefix('.').map(digits).unwrap_or(0);
-    let length = match (whole, fraction) {
-        (0, 0) => return None,
-        (whole, 0) => whole,
-        (whole, fraction) => whole.saturating_add(fraction).saturating_add(1),
+/// Returns the end offset of `{:number}`. A separator belongs to the number, unless the pattern itself names it next.
+fn end_of_number(text: &str, next: Option<&PatternItem>) -> Option<usize> {
+    let plain = number_end(text)?;
+    let rest = text.get(plain..)?;
+    let is_separated = match next {
+        Some(PatternItem::Literal(literal)) => rest.trim_start().starts_with(literal.as_str()),
+        Some(PatternItem::Space | PatternItem::Value { size: CaptureWidth::Number, .. }) => rest.starts_with(' '),
+        _ => false,
     };
-    text.len().checked_sub(unsigned.len())?.checked_add(length)
+    Some(if is_separated { plain } else { written_number_end(text).max(plain) })
 }
 
 /// Returns whether a character is whitespace or a control character, such as serial framing or a NUL terminator.
@@ -210,7 +215,7 @@ mod tests {
     use super::*;
 
     fn read(pattern: &str, text: &str) -> Option<String> {
-        let pattern = Pattern::parse(pattern).unwrap_or_else(|error| panic!("{pattern}: {error}"));
+        let pattern = Pattern::parse(pattern, Rules::LATEST).unwrap_or_else(|error| panic!("{pattern}: {error}"));
         let found = pattern.read(text)?;
         Some(found.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" "))
     }
@@ -255,9 +260,9 @@ mod tests {
     #[test]
     fn rejects_invalid_or_ambiguous_patterns() {
         for pattern in ["{", "{a}{b}", "{a}{b:2}", "{a b}", "{a:x}", "{a:0}", "{1}", "{*a}"] {
-            assert!(Pattern::parse(pattern).is_err(), "{pattern}");
+            assert!(Pattern::parse(pattern, Rules::LATEST).is_err(), "{pattern}");
         }
-        assert!(Pattern::parse(&"x".repeat(SELECTOR_BYTES_MAX)).is_ok());
-        assert!(Pattern::parse(&"x".repeat(SELECTOR_BYTES_MAX + 1)).is_err());
+        assert!(Pattern::parse(&"x".repeat(SELECTOR_BYTES_MAX), Rules::LATEST).is_ok());
+        assert!(Pattern::parse(&"x".repeat(SELECTOR_BYTES_MAX + 1), Rules::LATEST).is_err());
     }
 }

@@ -16,6 +16,7 @@ mod memory;
 mod messages;
 mod meters;
 mod no_floats;
+mod numbers_in_text;
 mod octofhir;
 mod registers;
 mod resource_limits;

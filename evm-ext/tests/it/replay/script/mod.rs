@@ -7,6 +7,7 @@ mod devices;
 mod edges;
 mod governance;
 mod grammars;
+mod growth;
 mod mappings;
 mod messages;
 mod permissions;
@@ -47,6 +48,7 @@ pub(crate) static OPEN: Network = Network {
         Segment { name: "10-mappings", script: mappings::record },
         Segment { name: "11-edges", script: edges::record },
         Segment { name: "12-grammars", script: grammars::record },
+        Segment { name: "13-growth", script: growth::record },
     ],
 };
 

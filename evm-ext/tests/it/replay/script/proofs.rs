@@ -241,9 +241,9 @@ fn content(chain: &mut Recorder) {
     ] {
         chain.send(OTHER, verify(&cid, 0, 0, leaves[..1].to_vec())).any();
     }
-    let largest = bytes(filler(288 << 10));
+    let largest = bytes(vec![0; 2 << 20]);
     let cid = content_id(Codec::Raw, HashFunction::Sha2_256, &largest).to_bytes();
-    chain.limit(OTHER, "Limit.Attestation", 288 << 10, |length| verify(&cid, 0, 1, vec![bytes(filler(length))]));
+    chain.limit(OTHER, "Limit.Attestation", 2 << 20, |length| verify(&cid, 0, 1, vec![bytes(vec![0; length])]));
     chain.block();
 }
 

@@ -1,5 +1,9 @@
 //! [`Decoder`]: decodes private messages as the chain decodes public ones.
-use crate::{Frame, semantics::PayloadDecoder, things::Result};
+use crate::{
+    Frame,
+    semantics::{ModelLineage, PayloadDecoder},
+    things::Result,
+};
 use alloy_primitives::B256;
 use pervade_semantics::{DecodedPayload, Error, EventTime};
 use std::fmt;
@@ -25,8 +29,8 @@ impl Decoder {
         Ok(Self { mapping: PayloadDecoder::load(frame, mapping)? })
     }
 
-    /// Returns the ID of the mapping's model.
-    pub fn model(&self) -> B256 {
+    /// Returns the IDs of the mapping's model and of its earlier revisions.
+    pub fn model(&self) -> &ModelLineage {
         self.mapping.model()
     }
 

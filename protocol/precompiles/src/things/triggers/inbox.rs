@@ -2,6 +2,7 @@
 use super::{definition, kinds::Reading, list::Watched, record::Trigger};
 use crate::{
     Frame,
+    semantics::ModelLineage,
     things::{Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::RecordedObservations},
 };
 use alloy_primitives::B256;
@@ -21,7 +22,7 @@ pub(in crate::things) struct AcceptedMessage {
 /// An accepted message with its readings, in the order of the payload.
 pub(super) struct Message {
     pub(super) header: AcceptedMessage,
-    model: B256,
+    model: ModelLineage,
     pub(super) readings: Vec<Reading>,
 }
 
@@ -37,7 +38,7 @@ impl Inbox {
         }
         self.0.push(Message {
             header,
-            model: recorded.as_ref().map(|recorded| recorded.decoded.decoder.model()).unwrap_or_default(),
+            model: recorded.as_ref().map(|recorded| recorded.decoded.decoder.model().clone()).unwrap_or_default(),
             readings: recorded.map(readings_of).unwrap_or_default(),
         });
     }
@@ -112,7 +113,8 @@ impl Message {
     pub(super) fn is_for(&self, frame: &mut Frame<'_>, trigger: &Trigger) -> Result<bool> {
         let header = &self.header;
         let config = &trigger.config;
-        let matches = definition::accepts(config, header.trust_level, header.mapping, self.model);
+        let matches =
+            definition::accepts(config, header.trust_level, header.mapping, self.model.seen_from(config.model));
         // The grant on the trigger's own thing or fleet has been checked once for the whole call.
         let may_be_denied = header.thing.fleet() == Some(config.thing) && header.thing.has_own_grants();
         Ok(matches && (!may_be_denied || header.thing.allows(frame, trigger.owner, WATCH_BIT)?))

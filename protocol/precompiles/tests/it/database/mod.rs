@@ -3,18 +3,23 @@ mod columns;
 mod events;
 mod freight_gas;
 mod gas;
+mod growth;
 mod model;
 mod owners;
 mod program;
 mod proofs;
 mod rows;
 mod scaling;
+mod segments;
 mod series;
 mod upgrade;
 
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, SolValue};
-use pervade_chainspec::params::CONTRACT_DATABASE_ADDRESS as DATABASE;
+use pervade_chainspec::{
+    PervadeConfig,
+    params::{CONTRACT_DATABASE_ADDRESS as DATABASE, GAS_LIMIT_DEFAULT},
+};
 use pervade_contracts::{IContractDatabase as abi, IPrecompile};
 use pervade_evm_ext::test_utils::{Failure, Harness};
 
@@ -38,6 +43,22 @@ fn opened() -> (Harness, B256) {
     let database = send(&mut harness, ALICE, &abi::openCall { salt: SALT }).unwrap();
     assert_eq!(database, database_of(ALICE));
     (harness, database)
+}
+
+/// Does what [`opened`] does, under protocol version 3.
+fn opened_in_version_3() -> (Harness, B256) {
+    let mut chain = PervadeConfig::new(Vec::new(), GAS_LIMIT_DEFAULT);
+    chain.protocol_version = pervade_contracts::ProtocolVersion::V3;
+    let mut harness = Harness::with_code(chain, &[ALICE, BOB], &[]);
+    let database = send(&mut harness, ALICE, &abi::openCall { salt: SALT }).unwrap();
+    (harness, database)
+}
+
+/// Continues with the state of a chain under the newest version.
+fn upgraded(old: Harness) -> Harness {
+    let mut harness = Harness::new(Vec::new(), &[]);
+    harness.evm.ctx.journaled_state.database = old.evm.ctx.journaled_state.database;
+    harness
 }
 
 fn database_of(admin: Address) -> B256 {

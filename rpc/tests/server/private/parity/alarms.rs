@@ -27,7 +27,7 @@ async fn late_alarms_are_listed_for_public_and_private_devices() {
     let owner = signer();
     let receipt = fixture.transact(&owner, TxKind::Create, U256::ZERO, FORWARDER.to_vec()).await;
     let consumer: Address = receipt["contractAddress"].as_str().unwrap().parse().unwrap();
-    let model = fixture.state().decoder(fixture.mapping).unwrap().unwrap().model();
+    let model = fixture.state().decoder(fixture.mapping).unwrap().unwrap().model().id;
     let base = Trigger::new(TriggerKind::Threshold, [1; 4], 100_000, GAS_PRICE);
     let above = Trigger { model, property: keccak256("urn:t"), comparison: Comparison::Greater, ..base };
     for thing in [public, stream] {

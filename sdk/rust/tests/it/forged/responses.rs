@@ -75,7 +75,7 @@ fn run_query(world: &World, node: RecordedNode<'_>, query: &Value) -> Result<Val
             let account = chain.account(read(first), &read::<Vec<_>>(second))?;
             json!([account.nonce, account.balance, account.slots])
         }
-        "row" => json!(chain.row(read(first), read(second), read(third))?),
+        "row" => json!(chain.row(read(first), read::<B256>(second), read(third))?),
         "receipt" => json!(chain.receipt(read(first))?.map(|receipt| (receipt.succeeded, receipt.logs.len()))),
         "logs" => {
             let mut watch = LogWatch { address: read(first), topics: read(second), next_block: read(third) };

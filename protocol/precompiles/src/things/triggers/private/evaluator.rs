@@ -99,6 +99,11 @@ impl Evaluator {
         self.suspension_at(block_time).is_some_and(|suspension| suspension.contains(&block_time))
     }
 
+    /// Returns the model that a message counts as for this trigger, which may name an earlier revision.
+    pub fn model_of(&self, decoder: &crate::things::private::Decoder) -> B256 {
+        decoder.model().seen_from(self.trigger.config.model)
+    }
+
     /// Returns the last suspension that has started by a Unix second.
     fn suspension_at(&self, time: u64) -> Option<&Range<u64>> {
         let started = self.suspensions.partition_point(|suspension| suspension.start <= time);

@@ -9,6 +9,7 @@ mod fleets;
 mod kinds;
 mod large_fleets;
 mod limits;
+mod model_revisions;
 mod planning;
 mod private;
 mod quotas;
