@@ -10,7 +10,7 @@ import {
 } from 'viem';
 import { generatePrivateKey, mnemonicToAccount, privateKeyToAccount } from 'viem/accounts';
 import {
-  Device, PROTOCOL_VERSION, ResendBuffer, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, observationsOfLog, p256Key, pervadeActions, secp256k1Key, thingsAbi,
+  Device, PROTOCOL_VERSION, ResendBuffer, THINGS_ADDRESS, contractDatabaseAbi, ed25519Key, keyTypes, messageFromJson, messageToJson, observationsOfLog, p256Key, pervadeActions, secp256k1Key, semanticsAbi, thingsAbi,
 } from 'pervade-client';
 import { LightClient } from 'pervade-client/light';
 import { Outbox } from 'pervade-client/outbox';
@@ -289,6 +289,26 @@ await step('reads rows and series', async () => {
   await call(DATABASE, contractDatabaseAbi, 'appendMany', [target.database, series, [10n, 20n, 30n], ['0x0a', '0x0b', '0x0c']]);
   const entries = await collect(client.getEntries({ database: target.database, series, fromMs: 15n }));
   assert.deepEqual(entries, [{ timeMs: 20n, value: '0x0b' }, { timeMs: 30n, value: '0x0c' }]);
+});
+
+await step('reads a table that has grown, by its plain name', async () => {
+  const { database: id } = await database();
+  const table = stringToHex('Parcel', { size: 32 });
+  await call(DATABASE, contractDatabaseAbi, 'declare', [id, table, 'uint8 status', []]);
+  await call(DATABASE, contractDatabaseAbi, 'add', [id, table, '0x07']);
+  await call(DATABASE, contractDatabaseAbi, 'grow', [id, table, 'uint8 status, string note, uint16 grams']);
+  const [row] = await collect(client.getRows({ database: id, table: 'Parcel' }));
+  assert.deepEqual(row.fields, { status: 7n, note: '', grams: 0n });
+  await assert.rejects(collect(client.getRows({ database: id, table: 'x'.repeat(33) })));
+});
+
+await step('defines a later revision of a model', async () => {
+  const first = JSON.parse(climate.model);
+  const model = JSON.stringify({ ...first, properties: [...first.properties, { iri: 'urn:example:noise', revision: 2 }] });
+  const semantics = (functionName, args) => reader.readContract({ address: `0x${'7103'.padStart(40, '0')}`, abi: semanticsAbi, functionName, args });
+  const [base] = await semantics('mappingOf', [await client.defineMapping(climate)]);
+  const [grown] = await semantics('mappingOf', [await client.defineMapping({ ...climate, model })]);
+  assert.deepEqual(await semantics('revisionsOf', [grown]), [{ model: base, properties: first.properties.length }]);
 });
 
 /// Returns a client whose connection fails permanently at the given request, before or after the node receives it.

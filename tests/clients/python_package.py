@@ -355,6 +355,32 @@ def database(columns=""):
 
 
 @step
+def reads_a_table_that_has_grown_by_its_plain_name():
+    found, _ = database("uint8 other")
+    functions = w3.pervade.database.functions
+    table = b"Parcel".ljust(32, b"\0")
+    w3.pervade.send(functions.declare(found, table, "uint8 status", []))
+    w3.pervade.send(functions.add(found, table, b"\x07"))
+    w3.pervade.send(functions.grow(found, table, "uint8 status, string note, uint16 grams"))
+    assert [row.fields for row in w3.pervade.rows(found, "Parcel")] == [{"status": 7, "note": "", "grams": 0}]
+
+
+@step
+def defines_a_later_revision_of_a_model():
+    file = MODELS / "climate" / "json-sensor.mapping.json"
+    model = json.loads(file.with_name("model.json").read_text())
+    count = len(model["properties"])
+    model["properties"].append({"iri": "urn:example:loudness", "revision": 2})
+    functions = w3.pervade.semantics.functions
+    with tempfile.TemporaryDirectory() as directory:
+        grown = pathlib.Path(directory) / "model.json"
+        grown.write_text(json.dumps(model))
+        revision = functions.mappingOf(w3.pervade.define(file, grown)).call()[0]
+    base = functions.mappingOf(w3.pervade.define(file)).call()[0]
+    assert [tuple(it) for it in functions.revisionsOf(revision).call()] == [(base, count)]
+
+
+@step
 def reads_rows_and_series():
     target = database("int16 degrees, bytes2 country, string town")
     functions = w3.pervade.database.functions

@@ -13,7 +13,7 @@ import { keyTypes } from './keys.js';
 import { resolveSubject, resolveThing, type Thing } from './names.js';
 import { fromHistory, type HistoryEntry, type Observation } from './observations.js';
 import { SEMANTICS_ADDRESS } from './observed.js';
-import { formats, propertyOf, type Model } from './vocabulary.js';
+import { formats, propertyOf, revisionsOf, tableName, type Model } from './vocabulary.js';
 
 /** The highest protocol version that this SDK knows. */
 export const PROTOCOL_VERSION = 4;
@@ -196,16 +196,18 @@ export function pervadeActions(client: AnyClient) {
      * contracts/models. Returns the mapping ID for `Device.sign`.
      */
     async defineMapping({ mapping, model }: { mapping: string; model: string }): Promise<Hex> {
-      const { iri, properties } = JSON.parse(model) as Model;
+      const document = JSON.parse(model) as Model;
+      const [first = [], ...later] = revisionsOf(document);
       const semantics = { address: SEMANTICS_ADDRESS, abi: semanticsAbi } as const;
-      const define = async (functionName: 'defineModel' | 'defineMapping', known: 'modelOf' | 'mappingOf', args: readonly unknown[]) => {
+      const define = async (functionName: 'defineModel' | 'extendModel' | 'defineMapping', known: 'modelOf' | 'mappingOf', args: readonly unknown[]) => {
         // IDs are content hashes, so a read-only call returns the ID whether or not the definition exists.
         const id = (await readContract(client, { ...semantics, functionName, args } as never)) as Hex;
         const exists = await readContract(client, { ...semantics, functionName: known, args: [id] }).then(() => true, () => false);
         if (!exists) await send({ ...semantics, functionName, args });
         return id;
       };
-      const modelId = await define('defineModel', 'modelOf', [iri, properties.map(propertyOf)]);
+      let modelId = await define('defineModel', 'modelOf', [document.iri, first.map(propertyOf)]);
+      for (const added of later) modelId = await define('extendModel', 'modelOf', [modelId, added.map(propertyOf)]);
       const format = formats.indexOf(JSON.parse(mapping).format);
       return define('defineMapping', 'mappingOf', [modelId, format, stringToHex(mapping)]);
     },
@@ -275,11 +277,11 @@ export function pervadeActions(client: AnyClient) {
       };
     },
 
-    /** Yields all rows of a table at the latest block. */
-    async *getRows({ database, table }: { database: Hex; table: Hex }): AsyncGenerator<Row, void> {
+    /** Yields all rows of a table at the latest block. `table` is its name, such as `Shipment`, or 32 bytes. */
+    async *getRows({ database, table }: { database: Hex; table: string }): AsyncGenerator<Row, void> {
       const block = numberToHex(await getBlockNumber(client, { cacheTime: 0 }));
       for (let cursor: Hex | null = '0x0'; cursor !== null; ) {
-        const page: { columns: string; rows: Row[]; next: Hex | null } = await rpc('pervade_getDatabase', [database, table, cursor, block]);
+        const page: { columns: string; rows: Row[]; next: Hex | null } = await rpc('pervade_getDatabase', [database, tableName(table), cursor, block]);
         const numbers = page.columns.split(',').filter((column) => /^\s*u?int/.test(column)).map((column) => column.trim().split(/\s+/).at(-1));
         const read = ([name, value]: [string, unknown]) => [name, numbers.includes(name) ? BigInt(value as string) : value];
         for (const { key, value, fields } of page.rows) {
@@ -291,12 +293,12 @@ export function pervadeActions(client: AnyClient) {
 
     /** Yields the entries of a time series in time order. */
     async *getEntries({ database, series, fromMs = 0n, toMs = UINT64_MAX }: {
-      database: Hex; series: Hex; fromMs?: bigint; toMs?: bigint;
+      database: Hex; series: string; fromMs?: bigint; toMs?: bigint;
     }): AsyncGenerator<SeriesEntry, void> {
       const block = numberToHex(await getBlockNumber(client, { cacheTime: 0 }));
       for (let cursor: Hex | null = '0x0'; cursor !== null; ) {
         const range = { fromMs: numberToHex(fromMs), toMs: numberToHex(toMs), cursor };
-        const page: { entries: { timeMs: Hex; value: Hex }[]; next: Hex | null } = await rpc('pervade_getDatabaseSeries', [database, series, range, block]);
+        const page: { entries: { timeMs: Hex; value: Hex }[]; next: Hex | null } = await rpc('pervade_getDatabaseSeries', [database, tableName(series), range, block]);
         for (const { timeMs, value } of page.entries) yield { timeMs: BigInt(timeMs), value };
         cursor = page.next;
       }

@@ -7,6 +7,7 @@ import { contractDatabaseAbi } from './interfaces.js';
 import {
   rowSlots, verifyAccount, verifyReceipt, verifyRow, word, type ProvedAccount, type ProvedLog, type ProvedReceipt, type ReceiptProof,
 } from './proofs.js';
+import { tableName } from './vocabulary.js';
 
 export { ProofError, type Header, type ProofPart } from './certificates.js';
 export type { ProvedAccount, ProvedLog, ProvedReceipt } from './proofs.js';
@@ -77,7 +78,8 @@ export class LightClient {
   }
 
   /** Returns a verified Contract Database value at `head`, or `null` if the row is proved to be absent. */
-  async getRow({ database, table, key }: { database: Hex; table: Hex; key: Hex }): Promise<Hex | null> {
+  async getRow({ database, table: name, key }: { database: Hex; table: string; key: Hex }): Promise<Hex | null> {
+    const table = tableName(name);
     const { head } = this;
     const { slots } = await this.#account(head, DATABASE_ADDRESS, rowSlots(database, table, key));
     const input = encodeFunctionData({ abi: contractDatabaseAbi, functionName: 'get', args: [database, table, key] });

@@ -1,4 +1,4 @@
-import { keccak256, stringToHex } from 'viem';
+import { isHash, keccak256, stringToHex, type Hex } from 'viem';
 import { kinds } from './observations.js';
 
 /** The members of `ISemantics.Format`, in order. */
@@ -6,7 +6,25 @@ export const formats = ['Json', 'Cbor', 'SenmlJson', 'SenmlCbor', 'Binary', 'Epc
 
 /** The contents of a model file. */
 export type Model = { iri: string; properties: Property[] };
-type Property = { iri: string; kind?: string; unit?: string; exponent?: number; minimum?: number; maximum?: number };
+type Property = { iri: string; kind?: string; unit?: string; exponent?: number; minimum?: number; maximum?: number; revision?: number };
+
+/** Groups the properties of a model file by the revision that has added them, oldest first. */
+export function revisionsOf({ properties }: Model): Property[][] {
+  const revisions: Property[][] = [];
+  for (const property of properties) {
+    const { iri, revision = 1 } = property;
+    if (revision === revisions.length + 1) revisions.push([]);
+    const current = revisions.at(-1);
+    if (!current || revision !== revisions.length) throw new Error(`${iri}: revision must start at 1 and rise in steps of one`);
+    current.push(property);
+  }
+  return revisions;
+}
+
+/** Returns the 32 bytes that name a table or series. A plain name is padded, as Solidity pads a string literal. */
+export function tableName(name: string): Hex {
+  return isHash(name) ? name : stringToHex(name, { size: 32 });
+}
 
 /** Converts a property of a model file to the struct that `ISemantics` expects. */
 export function propertyOf({ iri, kind = 'Number', unit = '', exponent = 0, minimum, maximum }: Property) {

@@ -14,6 +14,7 @@ from web3.types import RPCEndpoint
 
 from .certificates import Header, LightState, ProofError, checking, verify_validator_set
 from .proofs import ProvedAccount, ProvedLog, ProvedReceipt, row_slots, verify_account, verify_receipt, verify_row, word
+from .tables import table_name
 
 LOG_BLOCKS_MAX = 1000
 """The maximum number of blocks that one call to `logs` reads."""
@@ -67,7 +68,7 @@ class LightClient:
 
     def row(self, database: str | bytes, table: str | bytes, key: str | bytes) -> bytes | None:
         """Returns a verified Contract Database value at `head`, or `None` if the row is proved to be absent."""
-        names = [bytes(HexBytes(name)) for name in (database, table, key)]
+        names = [bytes(HexBytes(database)), table_name(table), bytes(HexBytes(key))]
         slots = self.account(_DATABASE_ADDRESS, row_slots(*names)).slots
         call = {"to": _DATABASE_ADDRESS, "input": encode_hex(keccak(b"get(bytes32,bytes32,bytes32)")[:4] + b"".join(names))}
         return verify_row(slots, lambda: self._rpc("eth_call", call, hex(self.head.number)))

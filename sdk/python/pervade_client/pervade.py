@@ -26,6 +26,7 @@ from .connection import INTERFACES, RevertError, with_margin
 from .device import THINGS_ADDRESS, Device, Message, SigningDomain, bytes32
 from .observations import KINDS, Aggregate, Observation, from_history, merge_aggregates
 from .observed import SEMANTICS_ADDRESS
+from .tables import table_name
 
 DATABASE_ADDRESS = "0x0000000000000000000000000000000000007102"
 GOVERNANCE_ADDRESS = "0x0000000000000000000000000000000000007104"
@@ -187,9 +188,12 @@ class Pervade(Module):
         """
         program = Path(mapping).read_bytes()
         document = json.loads((Path(model) if model else Path(mapping).with_name("model.json")).read_text(), parse_float=Decimal)
-        define_model = self.semantics.functions.defineModel(document["iri"], [_property(entry) for entry in document["properties"]])
+        first, *later = _revisions(document["properties"])
+        define_model = self.semantics.functions.defineModel(document["iri"], first)
         # IDs are content hashes, so a read-only call returns the ID whether or not the definition exists.
         model_id = self._define(define_model, self.semantics.functions.modelOf)
+        for added in later:
+            model_id = self._define(self.semantics.functions.extendModel(model_id, added), self.semantics.functions.modelOf)
         format_id = FORMATS.index(json.loads(program)["format"])
         mapping_id = self._define(
             self.semantics.functions.defineMapping(model_id, format_id, program), self.semantics.functions.mappingOf)
@@ -284,22 +288,22 @@ class Pervade(Module):
 
     # --- The Contract Database ---
 
-    def rows(self, database: Bytes32, table: Bytes32) -> Iterator[Row]:
-        """Yields all rows of a table at the latest block."""
+    def rows(self, database: Bytes32, table: str | bytes) -> Iterator[Row]:
+        """Yields all rows of a table at the latest block. `table` is its name, such as `Shipment`, or 32 bytes."""
         block, cursor = hex(self.w3.eth.block_number), "0x0"
         while cursor is not None:
-            page = self._rpc("pervade_getDatabase", _hex(database), _hex(table), cursor, block)
+            page = self._rpc("pervade_getDatabase", _hex(database), _hex(table_name(table)), cursor, block)
             for row in page["rows"]:
                 fields = _fields(page["columns"], row["fields"]) if "fields" in row else {}
                 yield Row(bytes.fromhex(row["key"][2:]), bytes.fromhex(row["value"][2:]), fields)
             cursor = page["next"]
 
-    def entries(self, database: Bytes32, series: Bytes32, from_ms: int = 0, to_ms: int = (1 << 64) - 1) -> Iterator[tuple[int, bytes]]:
+    def entries(self, database: Bytes32, series: str | bytes, from_ms: int = 0, to_ms: int = (1 << 64) - 1) -> Iterator[tuple[int, bytes]]:
         """Yields the entries of a time series as pairs of Unix milliseconds and value."""
         block, cursor = hex(self.w3.eth.block_number), "0x0"
         while cursor is not None:
             times = {"fromMs": hex(from_ms), "toMs": hex(to_ms), "cursor": cursor}
-            page = self._rpc("pervade_getDatabaseSeries", _hex(database), _hex(series), times, block)
+            page = self._rpc("pervade_getDatabaseSeries", _hex(database), _hex(table_name(series)), times, block)
             for entry in page["entries"]:
                 yield int(entry["timeMs"], 16), bytes.fromhex(entry["value"][2:])
             cursor = page["next"]
@@ -342,6 +346,19 @@ def _fields(columns: str, fields: dict[str, Any]) -> dict[str, Any]:
     kinds = {column.split()[-1]: column.split()[0] for column in columns.split(",")}
     read = {"uint": int, "int": int, "bytes": lambda text: bytes.fromhex(text[2:])}
     return {name: read.get(kinds[name].rstrip("0123456789"), lambda value: value)(value) for name, value in fields.items()}
+
+
+def _revisions(properties: list[dict[str, Any]]) -> list[list[tuple[Any, ...]]]:
+    """Converts the properties of a model file, grouped by the revision that has added them."""
+    revisions: list[list[tuple[Any, ...]]] = [[]]
+    for entry in properties:
+        revision = entry.get("revision", 1)
+        if revisions[-1] and revision == len(revisions) + 1:
+            revisions.append([])
+        if revision != len(revisions):
+            raise ValueError(f"{entry['iri']}: revision must start at 1 and rise in steps of one")
+        revisions[-1].append(_property(entry))
+    return revisions
 
 
 def _property(document: dict[str, Any]) -> tuple[Any, ...]:
