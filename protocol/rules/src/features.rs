@@ -17,5 +17,11 @@ parameters! {
         fresh_payloads: bool,
         /// A PSA token needs a trusted lifecycle state, and may have the labels of `PSA_IOT_PROFILE_1`.
         psa_claims: bool,
+        /// In the mappings that this version defines, `{:number}` does not stop in the middle of a number such as `8,9`.
+        uncut_numbers: bool,
+        /// A report can prove a range of an IPFS file with excerpts of blocks that do not fit into a transaction.
+        content_excerpts: bool,
+        /// A table can gain columns and indexes, and a row that lacks a column has its default.
+        growing_tables: bool,
     }
 }

@@ -37,6 +37,9 @@ pub(crate) const RULES: Rules = Rules {
         expelled_gateways: false,
         fresh_payloads: false,
         psa_claims: false,
+        uncut_numbers: false,
+        content_excerpts: false,
+        growing_tables: false,
     },
     limits: Limits {
         page_entries_max: 256,

@@ -1,5 +1,5 @@
 //! Protocol version 4, defined by its differences from version 3. It is open until release 0.5.0.
-use crate::{Features, Limits, ProtocolVersion, Rules, v3};
+use crate::{AttestationLimits, Features, Limits, ProtocolVersion, Rules, v3};
 
 mod functions;
 
@@ -18,6 +18,9 @@ pub(crate) const RULES: Rules = Rules {
         expelled_gateways: true,
         fresh_payloads: true,
         psa_claims: true,
+        uncut_numbers: true,
+        content_excerpts: true,
+        growing_tables: true,
     },
     limits: Limits {
         pending_firings_default: u32::MAX,
@@ -29,5 +32,6 @@ pub(crate) const RULES: Rules = Rules {
         reposted_messages_max: 32,
         ..v3::RULES.limits
     },
+    attestation: AttestationLimits { block_bytes_max: 2 << 20, ..v3::RULES.attestation },
     ..v3::RULES
 };

@@ -8,6 +8,7 @@ mod devices;
 mod edges;
 mod governance;
 mod grammars;
+mod growth;
 mod mappings;
 mod messages;
 mod permissions;
@@ -50,6 +51,7 @@ pub(crate) static OPEN: Network = Network {
         Segment { name: "11-edges", script: edges::record },
         Segment { name: "12-grammars", script: grammars::record },
         Segment { name: "13-deliveries", script: deliveries::record },
+        Segment { name: "13-growth", script: growth::record },
     ],
 };
 

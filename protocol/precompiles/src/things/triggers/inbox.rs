@@ -1,7 +1,8 @@
 //! [`Inbox`]: collects the messages that one call accepts, for evaluation at its end.
 use super::{definition, kinds::Reading, list::Watched, record::Trigger};
 use crate::{
-    Frame, semantics,
+    Frame,
+    semantics::{self, ModelLineage},
     things::{
         IThings::Firing, Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::RecordedObservations,
     },
@@ -31,7 +32,7 @@ pub(in crate::things) struct AcceptedMessage {
 /// An accepted message with its readings, in the order of the payload.
 pub(super) struct Message {
     pub(super) header: AcceptedMessage,
-    model: B256,
+    model: ModelLineage,
     pub(super) readings: Vec<Reading>,
     observations: Vec<Observation>,
     /// The result of [`Self::as_reading`].
@@ -50,7 +51,7 @@ impl Inbox {
         }
         self.0.push(Message {
             header,
-            model: recorded.as_ref().map(|recorded| recorded.decoded.decoder.model()).unwrap_or_default(),
+            model: recorded.as_ref().map(|recorded| recorded.decoded.decoder.model().clone()).unwrap_or_default(),
             observations: recorded.as_ref().map(|it| it.decoded.payload.observations.clone()).unwrap_or_default(),
             readings: recorded.map(|it| readings_of(it, header.trust_level == TrustLevel::Device)).unwrap_or_default(),
             whole: OnceCell::new(),
@@ -128,7 +129,8 @@ impl Message {
     pub(super) fn is_for(&self, frame: &mut Frame<'_>, trigger: &Trigger) -> Result<bool> {
         let header = &self.header;
         let config = &trigger.config;
-        let matches = definition::accepts(config, header.trust_level, header.mapping, self.model);
+        let matches =
+            definition::accepts(config, header.trust_level, header.mapping, self.model.seen_from(config.model));
         // The grant on the trigger's own thing or fleet has been checked once for the whole call.
         let may_be_denied = header.thing.fleet() == Some(config.thing) && header.thing.has_own_grants();
         Ok(matches && (!may_be_denied || header.thing.allows(frame, trigger.owner, WATCH_BIT)?))

@@ -13,6 +13,7 @@ mod limits;
 mod messages;
 mod owed;
 mod payments;
+mod model_revisions;
 mod planning;
 mod private;
 mod quotas;
