@@ -59,10 +59,10 @@ class Checker:
         network = self.network
         for meter in network.site.meters:
             if not meter.is_private or member is network.supplier:
-                check_nodes(member, meter, meter.times(0, last))
+                check_nodes(network, member, meter, meter.times(0, last))
                 check_sink(member, meter, meter.times(0, last))
             elif any(it.meter is meter and member in it.parties for it in network.agreements):
-                check_nodes(member, meter, meter.times(network.supply_start, last))
+                check_nodes(network, member, meter, meter.times(network.supply_start, last))
                 # A sink does not go back to the private readings that precede their agreement.
                 check_sink(member, meter, meter.times(network.agreed_at, last))
 
@@ -103,10 +103,13 @@ class Checker:
         return None
 
 
-def check_nodes(member, meter, times):
+def check_nodes(network, member, meter, times):
     for node in member.nodes():
         claim = f"{READINGS}: {node.name}"
-        eventually(claim, lambda node=node: find_difference(meter, times, query(node, meter, times[0]), gaps=[]))
+        # The new release hides repeats by default, and the old one does not know the option.
+        options = {"original": True} if (node.directory / "release").resolve() == network.new.resolve() else {}
+        read = partial(query, node, meter, times[0], options)
+        eventually(claim, lambda read=read: find_difference(meter, times, read(), gaps=[]))
 
 
 def check_sink(member, meter, times):
@@ -122,10 +125,10 @@ def check_agreement(node, agreement, periods):
         eventually(claim, partial(find_unequal_statements, node, agreement, period))
 
 
-def query(node, meter, first):
+def query(node, meter, first, options):
     """Returns a node's readings as pairs of a time and a value, and raises if one is there twice."""
     readings = Counter()
-    criteria = {"source": meter.thing, "fromBlock": "earliest", "fromTimeMs": hex(1_000 * first)}
+    criteria = {"source": meter.thing, "fromBlock": "earliest", "fromTimeMs": hex(1_000 * first)} | options
     while criteria:
         page = node.rpc("pervade_getObservations", criteria)
         values = [it["observation"] for it in page["observations"]]
