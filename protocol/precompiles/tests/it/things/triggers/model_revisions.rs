@@ -42,7 +42,7 @@ impl World {
 fn a_trigger_keeps_its_state_across_a_revision() {
     let mut world = World::new();
     let first = world.model;
-    world.create(Trigger { threshold: I256::try_from(800).unwrap(), ..world.on_temperature(TriggerKind::Threshold) });
+    world.create(world.on_temperature(TriggerKind::Threshold));
     let second = world.extend(first, number(HUMIDITY, 0));
     let third = world.extend(second, number(PRESSURE, 0));
     assert_eq!(world.measure(first, &[(TEMPERATURE, 20)]), 1);
