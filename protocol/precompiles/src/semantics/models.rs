@@ -103,7 +103,9 @@ pub(super) fn revisions_of(
 pub(crate) fn is_without_numbers(frame: &mut Frame<'_>, model: B256, property: B256) -> Result<bool, PrecompileError> {
     use ISemantics::ValueKind::{Bytes, Position, Text};
     match document(frame, model) {
-        Ok(model) => Ok(model.properties.iter().any(|it| it.property == property && matches!(it.kind, Text | Bytes | Position))),
+        Ok(model) => {
+            Ok(model.properties.iter().any(|it| it.property == property && matches!(it.kind, Text | Bytes | Position)))
+        }
         Err(PrecompileError::Revert(_)) => Ok(false),
         Err(error) => Err(error),
     }

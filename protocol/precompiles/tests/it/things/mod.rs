@@ -41,7 +41,7 @@ use pervade_chainspec::{PervadeConfig, ProtocolVersion, params::THINGS_ADDRESS};
 use pervade_contracts::{
     DeviceMessage,
     IThings::{self, Comparison, TriggerKind},
-    ProtocolVersion, Register, digest, thing_name,
+    Register, digest, thing_name,
 };
 use pervade_evm_ext::test_utils::{DOMAIN, Failure, Harness, INITIAL_BALANCE, forwarder};
 
