@@ -143,7 +143,7 @@ async fn offer_trip(carrier: &Founder, truck: &Device) -> eyre::Result<Vec<Marke
         },
     });
     fs::write(carrier.root.join("offer.json"), offer.to_string())?;
-    carrier.send("agreement offer offer.json --yes").await?;
+    carrier.send("agreement offer offer.json --override unknown-mapping --yes").await?;
     Ok(vec![Marker::new("price", price), Marker::new("price in cents", &cents.to_be_bytes()[2..])])
 }
 

@@ -279,7 +279,7 @@ async fn wrong_clocks_give_the_same_times_and_trust_levels() {
 
 /// This is the row about replays in the table in `docs/understand/private-streams.md`.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_chain_rejects_a_sequence_number_that_returns_at_another_time() {
+async fn a_sequence_number_may_return_at_another_time_and_only_the_chain_knows_a_replay_without_one() {
     let mut fixture = Fixture::with_twins(OWNER).await;
     for _ in 0..2 {
         let reports = [Report::valid(SIGNING, 1, [fixture.now_ms(); 2]), Report::valid(SIGNING, 2, [5_000; 2])];
@@ -287,7 +287,7 @@ async fn only_the_chain_rejects_a_sequence_number_that_returns_at_another_time()
         fixture.wait(1);
     }
     let [public, private] = fixture.twins(SIGNING);
-    assert_eq!(values(&fixture, public).await, [1, 101, 2, 102]);
+    assert_eq!(values(&fixture, public).await, [1, 101, 2, 102, 1, 101]);
     assert_eq!(values(&fixture, private).await, [1, 101, 2, 102].repeat(2));
     let entries = fixture.query(OBSERVATIONS, "observations", private, &ALWAYS, json!({})).await;
     let marks = entries.iter().map(|entry| entry["possibleDuplicate"] == true);
