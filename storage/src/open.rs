@@ -323,14 +323,15 @@ fn unknown_columns(stored: Vec<String>) -> impl Iterator<Item = ColumnFamilyDesc
 
 fn open_error(error: rocksdb::Error, dir: &Path) -> StorageError {
     let message = error.as_ref();
+    let corrupt = || StorageError::Corrupt { column: "database", reason: format!("{}: {message}", dir.display()) };
     match error.kind() {
         // RocksDB has no error kind for a held lock, so match the file name in the message.
         ErrorKind::IOError if message.contains("/LOCK") && message.to_lowercase().contains("lock") => {
             StorageError::DataDirectoryInUse { path: dir.into() }
         }
-        ErrorKind::Corruption => {
-            StorageError::Corrupt { column: "database", reason: format!("{}: {message}", dir.display()) }
-        }
+        ErrorKind::Corruption => corrupt(),
+        // A truncated manifest has lost the records of its last columns.
+        ErrorKind::InvalidArgument if message.contains("Column family not found") => corrupt(),
         _ => StorageError::Database { operation: "open", source: error },
     }
 }
