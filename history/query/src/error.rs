@@ -51,7 +51,7 @@ pub enum HistoryError {
     PrivateRoleRequired,
     /// The node has no access to the private stream or device that a query names.
     #[error(
-        "this node's member is not a reader of this private stream or device, or its store failed to open; ask the owner, or use a reader's node"
+        "this node's member is not a reader of this private stream or device, or its private store failed to open; ask the owner, or use a reader's node"
     )]
     NotReader,
     /// The private store cannot serve a query in its current state.
