@@ -10,6 +10,7 @@ mod journey;
 mod monitoring;
 mod operators;
 mod panics;
+mod payments;
 mod private;
 mod rotation;
 mod signer;
