@@ -114,7 +114,7 @@ pub(super) fn check(
     let gateways = gateways::choose(plan, &request.gateways, known);
     wildcards::check(plan, request, &draft, &result)?;
     identity::check(plan, request, &draft);
-    series::check(plan, &result)?;
+    series::check(plan, &result, earlier.as_ref())?;
 
     let Some(known) = known else { return Ok(Some(text)) };
     if known.private || known.gateways != gateways {

@@ -1,4 +1,4 @@
-//! Warns if several sources of a thing write to one series of readings.
+//! Objects if several sources of a thing write to one series of readings.
 //!
 //! A reading does not name the topic or register that it came from, so only its property and its subject tell two
 //! sensors of one thing apart.
@@ -11,6 +11,8 @@ use pervade_rpc_types::{Part, Sentence, sentence};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
+const CODE: &str = "shared-series";
+
 /// A property of a device, or of one of its parts.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct FixedSeries {
@@ -19,16 +21,39 @@ struct FixedSeries {
     part: Option<String>,
 }
 
-/// Warns of the properties and events of a description whose readings cannot be told apart.
+/// Objects to the properties and events of a description whose readings cannot be told apart.
 ///
-/// That is no error, because one sensor can report on several topics.
-pub(crate) fn check(plan: &mut Plan<'_>, description: &Value) -> Result<()> {
+/// The owner can accept that, because one sensor can report on several topics. What `earlier` already has is only noted.
+pub(crate) fn check(plan: &mut Plan<'_>, description: &Value, earlier: Option<&Value>) -> Result<()> {
+    let shared = shared_series(plan, description)?;
+    let accepted = earlier.map(|earlier| shared_series(plan, earlier)).transpose()?.unwrap_or_default();
+
+    let mut reported = BTreeSet::new();
+    for (series, names) in shared {
+        let is_accepted = accepted.get(&series).is_some_and(|all| all.is_superset(&names));
+        let listed = Sentence::join(names.iter().map(|name| Part::text(*name)), " and ");
+        if !reported.insert((names, is_accepted)) {
+            continue;
+        }
+        let message = sentence!(
+            "{} count as one sensor, because each can report {}. If they are several, add each as a thing of its \
+             own, or give each mapping its own `subject`.",
+            listed,
+            Part::text(series.property)
+        );
+        if is_accepted { plan.note(CODE, message) } else { plan.warn(CODE, message) }
+    }
+    Ok(())
+}
+
+/// Returns the series to which several sources write, with the names of those sources.
+fn shared_series<'a>(plan: &mut Plan<'_>, description: &'a Value) -> Result<BTreeMap<FixedSeries, BTreeSet<&'a str>>> {
+    let mut writers = BTreeMap::<FixedSeries, BTreeSet<&str>>::new();
     let sources: Vec<_> = sources(description).collect();
     if sources.len() < 2 {
-        return Ok(());
+        return Ok(writers);
     }
 
-    let mut writers = BTreeMap::<FixedSeries, BTreeSet<&str>>::new();
     for (name, affordance) in sources {
         for mapping in mappings_of(affordance) {
             let Some(defined) = plan.mapping(mapping)? else { continue };
@@ -38,21 +63,8 @@ pub(crate) fn check(plan: &mut Plan<'_>, description: &Value) -> Result<()> {
             }
         }
     }
-
-    let mut reported = BTreeSet::new();
-    for (series, names) in writers {
-        let listed = Sentence::join(names.iter().map(|name| Part::text(*name)), " and ");
-        if names.len() > 1 && reported.insert(names) {
-            let message = sentence!(
-                "{} count as one sensor, because each can report {}. If they are several, add each as a thing of its \
-                 own, or give each mapping its own `subject`.",
-                listed,
-                Part::text(series.property)
-            );
-            plan.note("shared-series", message);
-        }
-    }
-    Ok(())
+    writers.retain(|_, names| names.len() > 1);
+    Ok(writers)
 }
 
 /// Returns the series of a mapping document whose subjects do not depend on the payload.

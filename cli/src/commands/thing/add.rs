@@ -112,6 +112,7 @@ async fn register(args: &AddArgs, draft: String, mappings: &[NamedMapping]) -> R
     let consents = [
         audience::consent(args.private.public),
         Consent { code: "cuts-trigger", flag: "replace", is_given: args.replace },
+        Consent { code: "shared-series", flag: "one-sensor", is_given: args.one_sensor },
         Consent { code: "loses-messages", flag: "no-handover", is_given: args.private.no_handover },
     ];
     let mut prepared = action::prepare(&account.node, owner, ThingAction::Describe(request.clone()), &consents).await?;

@@ -95,6 +95,9 @@ pub struct AddArgs {
     /// does. Also accept a mapping that cuts off a trigger
     #[arg(long)]
     pub replace: bool,
+    /// Accept that several sources report the same property, because they belong to one sensor
+    #[arg(long)]
+    pub one_sensor: bool,
     /// Contract that may read and watch the thing; can be repeated. For a private thing, use `pervade thing grant`
     #[arg(long = "grant", value_name = "CONTRACT", conflicts_with = "private", value_parser = address)]
     pub grants: Vec<Address>,

@@ -105,7 +105,7 @@ async fn long_each_command_adds_a_topic_or_a_polled_url() -> eyre::Result<()> {
     let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, &rule).await?;
     let add = |name: &str, source: &str| {
         let mapping = super::explain::mapping(dir.path(), name)?;
-        testbed.run(&format!("thing add urn:example:esp --property {name} {source} {mapping}"))
+        testbed.run(&format!("thing add urn:example:esp --property {name} {source} {mapping} --one-sensor"))
     };
     add("a", "--mqtt BROKER/a --drop-repeats")?;
     add("b", "--mqtt BROKER/b")?;
@@ -344,14 +344,21 @@ async fn long_two_sources_of_one_property_need_their_own_subjects() -> eyre::Res
     let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/front --property front {front} --no-check"))?;
     assert!(!added.contains("count as one sensor"), "{added}");
 
-    for (subject, is_warned) in
-        [(json!("given"), true), (json!({"part": {"constant": "rear"}}), false), (json!("$.id"), false)]
-    {
+    let add_rear = |flags: &str| testbed.run(&format!("thing add urn:a --mqtt BROKER/rear --property rear {rear} {flags}"));
+    for subject in [json!({"part": {"constant": "rear"}}), json!("$.id")] {
         document["subject"] = subject;
         std::fs::write(&file, document.to_string())?;
-        let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/rear --property rear {rear} --no-check"))?;
-        assert_eq!(added.contains("front and rear count as one sensor"), is_warned, "{added}");
+        let added = add_rear("--no-check")?;
+        assert!(!added.contains("count as one sensor"), "{added}");
     }
+
+    document["subject"] = json!("given");
+    std::fs::write(&file, document.to_string())?;
+    let refusal = add_rear("--no-check").unwrap_err().to_string();
+    assert!(refusal.contains("front and rear count as one sensor") && refusal.contains("--one-sensor"), "{refusal}");
+    add_rear("--no-check --one-sensor")?;
+    // The owner decides once.
+    assert!(add_rear("--no-check")?.contains("count as one sensor"));
     Ok(())
 }
 
@@ -518,7 +525,7 @@ async fn long_a_second_source_warns_if_an_alarm_ignores_its_model() -> eyre::Res
     testbed.run("thing alarm urn:a temperature --above 8")?;
 
     for (mapping, is_ignored) in [(climate, false), ("--mapping models/cold-chain/json-tracker.mapping.json", true)] {
-        let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/b --property b {mapping}"))?;
+        let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/b --property b {mapping} --one-sensor"))?;
         assert_eq!(added.contains("trigger 1 ignores"), is_ignored, "{added}");
     }
     Ok(())
