@@ -344,7 +344,8 @@ async fn long_two_sources_of_one_property_need_their_own_subjects() -> eyre::Res
     let added = testbed.run(&format!("thing add urn:a --mqtt BROKER/front --property front {front} --no-check"))?;
     assert!(!added.contains("count as one sensor"), "{added}");
 
-    let add_rear = |flags: &str| testbed.run(&format!("thing add urn:a --mqtt BROKER/rear --property rear {rear} {flags}"));
+    let add_rear =
+        |flags: &str| testbed.run(&format!("thing add urn:a --mqtt BROKER/rear --property rear {rear} {flags}"));
     for subject in [json!({"part": {"constant": "rear"}}), json!("$.id")] {
         document["subject"] = subject;
         std::fs::write(&file, document.to_string())?;
