@@ -135,6 +135,8 @@ fn merged_commands_refuse_a_mix_of_their_jobs() {
         "fleet enroll urn:x kitchen --admit 1",
         "fleet enroll urn:x kitchen --admit-prefix urn:",
         "device verify sensor.json --receipt $HASH --account $ADDRESS",
+        "thing add urn:x --mqtt mqtt://b/t --public --device-key ed25519:00",
+        "thing add urn:x --mqtt mqtt://b/t --public --reader acme",
         "export --snapshot file 1 2",
         "import --snapshot file --trust-file",
     ] {

@@ -71,9 +71,9 @@ pub const TERM_DEPTH_MAX: usize = 4;
 pub const RESOLVED_ADDRESSES_MAX: usize = 16;
 /// The maximum number of entries in each configuration list, such as rules, aliases, credentials and key files.
 pub const CONFIGURED_MAX: usize = 1_024;
-/// The maximum number of bytes read in one HTTP exchange. It covers the largest response in one-byte chunks, its
-/// headers and any informational responses.
-pub const HTTP_BYTES_MAX: u64 = 2 * 1024 * 1024;
+/// The maximum number of bytes read in one HTTP exchange. It covers the largest IPFS content, or a thing's largest
+/// response in one-byte chunks, with its headers and any informational responses.
+pub const HTTP_BYTES_MAX: u64 = 3 * 1024 * 1024;
 /// The maximum size of a meter key file, enough for 200,000 meters with two keys each.
 pub const KEY_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// The maximum size of the requests of one webhook that are being read or wait for its subscription. It holds 10,000
@@ -154,6 +154,7 @@ pub fn webhook_connections_max() -> usize {
 }
 
 const _: () = {
+    assert!((CONTENT_BYTES_MAX as u64) < HTTP_BYTES_MAX);
     assert!(INPUT_BYTES_MAX <= RESPONSE_BYTES_MAX);
     assert!(DESCRIPTION_BYTES_MAX <= RESPONSE_BYTES_MAX);
     assert!(UPLINK_BYTES_MAX <= RESPONSE_BYTES_MAX);

@@ -280,7 +280,8 @@ pub struct PrivateArgs {
     pub private: bool,
     /// Let every member read the ID, the description and all messages, for good. A network with members requires this
     /// or --private, unless it is a development chain
-    #[arg(long, conflicts_with = "private")]
+    // Clap waives `requires = "private"` next to a flag that excludes --private, so each such option is listed.
+    #[arg(long, conflicts_with_all = ["private", "readers", "device_keys", "allow_plain_http", "redefine"])]
     pub public: bool,
     /// Member that may read the private stream from now on; can be repeated. See also `pervade private reader`
     #[arg(long = "reader", value_name = "MEMBER", requires = "private")]

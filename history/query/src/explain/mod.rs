@@ -14,7 +14,7 @@ pub use thing::mappings;
 
 use crate::{HistoryError, HistoryStores, browse::walk};
 use alloy_primitives::{B256, hex};
-use alloy_sol_types::{Revert, SolError, SolEvent};
+use alloy_sol_types::{Revert, SolError, SolEvent, sol};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::explain_revert;
 use pervade_private_access::decode_log;
@@ -88,10 +88,18 @@ fn newest<E: SolEvent>(
     Ok(events)
 }
 
+sol! {
+    /// The error of `MessageClient.sol`.
+    error MissingValue(bytes32 property);
+}
+
 /// Describes the end of an action or a callback, given its revert data.
 fn failed_call(output: &[u8]) -> String {
     if output.is_empty() {
         return "ran out of gas, or reverted without a reason".into();
+    }
+    if let Ok(MissingValue { property }) = MissingValue::abi_decode(output) {
+        return format!("reverted, because the message has no value for the property {property}");
     }
     let reason = explain_revert(output).or_else(|| Revert::abi_decode(output).ok().map(|revert| revert.reason));
     format!("reverted with {}", reason.unwrap_or_else(|| hex::encode_prefixed(output)))

@@ -174,8 +174,11 @@ impl Watch {
             0 => (*block, call.firing.kind),
             _ => (*block, FiringKind::Dropped),
         });
-        let interrupted = interruption(kinds)
-            .map(|cause| format!("{cause}; look for a missed excursion or meeting with `pervade thing history`"));
+        let advice = match self.delivery.wholeMessages {
+            true => "a contract that waits for missing numbers needs the device to send those messages again",
+            false => "look for a missed excursion or meeting with `pervade thing history`",
+        };
+        let interrupted = interruption(kinds).map(|cause| format!("{cause}; {advice}"));
 
         let warnings =
             Vec::from_iter([interrupted, self.earlier_failures(&calls), self.low_funds(stores)?].into_iter().flatten());
@@ -227,6 +230,20 @@ impl Watch {
         let numbers = Vec::from_iter(self.failed.iter().take(FIRINGS_NAMED).map(u64::to_string));
         let numbers = if numbers.is_empty() { "FIRING".into() } else { numbers.join(" ") };
         format!("`pervade thing {name} {} {numbers}`", self.id)
+    }
+
+    /// Says what to do about an action that has failed.
+    fn remedy(&self) -> String {
+        let (retry, skip) = (self.command("retry"), self.command("skip"));
+        if self.delivery.wholeMessages && self.delivery.failed > 0 {
+            return format!(
+                "remove the cause, such as a lack of money, and wait or run {retry}; only if the contract can do without \
+                 the message for good, run {skip}"
+            );
+        }
+        let Trigger { action, actionGas, .. } = &self.state.trigger;
+        let check = format!("correct the contract, or check the selector {action} and the actionGas of {actionGas}");
+        if self.delivery.failed > 0 { format!("{check}, and then run {retry} or {skip}") } else { check }
     }
 
     /// Describes the failed firings among calls that have the newest first. The stage `delivered` reports the very newest.
@@ -313,13 +330,6 @@ impl Watch {
         calls.retain(|(_, call)| call.firing.number != 0);
         let base_fee = u128::from(stores.storage().head().header().base_fee_per_gas.unwrap_or_default());
         let DeliveryState { failed, blocked, queued, .. } = self.delivery;
-        let mut remedy = format!(
-            "correct the contract, or check the selector {} and the actionGas of {}",
-            config.action, config.actionGas
-        );
-        if failed > 0 {
-            remedy += &format!(", and then run {} or {}", self.command("retry"), self.command("skip"));
-        }
 
         let fault = if self.delivery.paused && self.delivery.evaluates {
             problem(
@@ -340,7 +350,7 @@ impl Watch {
             } else if failed > 0 {
                 reason += &format!("; {failed} failed firings wait for a retry");
             }
-            problem(reason, remedy)
+            problem(reason, self.remedy())
         } else {
             None
         };

@@ -42,6 +42,11 @@ fn libraries_that_decide_validity_have_their_pinned_versions() {
     let sections =
         manifests.iter().map(|text| text.split("[dependencies]").nth(1).unwrap().split("\n[").next().unwrap());
     let direct = sections.flat_map(str::lines).filter_map(|line| line.split_once(".workspace")).map(|(name, _)| name);
+    let workspace = read("Cargo.toml");
+    let direct = direct.map(|name| {
+        let renamed = workspace.split_once(&format!("\n{name} = {{ package = \""));
+        renamed.map_or(name, |(_, rest)| rest.split('"').next().unwrap())
+    });
     let evm = locked.keys().copied().filter(|name| name.starts_with("revm") && !name.contains("inspector"));
     for name in
         direct.chain(evm).filter(|name| !name.starts_with("pervade-") && !["parking_lot", "thiserror"].contains(name))

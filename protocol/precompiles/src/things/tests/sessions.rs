@@ -66,7 +66,7 @@ struct ModelThing {
     gateways: Vec<Address>,
     /// The operations and expiry of each grant.
     grants: BTreeMap<Address, (u8, u64)>,
-    published: BTreeSet<u64>,
+    published: BTreeSet<(u64, u64, u8)>,
 }
 
 impl ModelThing {
@@ -326,7 +326,7 @@ impl Session {
         let may = known.is_registered
             && known.key == Some(key)
             && generation == known.generation
-            && known.published.insert(sequence);
+            && known.published.insert((sequence, observed_at_ms, variant));
         let statement = DeviceMessage {
             thing,
             generation,
