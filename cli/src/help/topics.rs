@@ -60,7 +60,7 @@ pub(super) const LAYOUTS: &[Layout] = &[
             ("OPC UA", "node writable"),
             ("Modbus and OPC UA", "deadband part dry-run"),
             ("Polling", "interval heartbeat"),
-            ("Decoding", "model property device-field drop-repeats cipher meter-key"),
+            ("Decoding", "model property device-field drop-repeats one-sensor cipher meter-key"),
             ("Gateways", "gateway min-trust allowance urgent no-handover gateway-config no-check"),
             ("Who can read", "public private reader device-key allow-plain-http redefine"),
             ("Registration", "grant replace password"),

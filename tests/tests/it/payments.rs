@@ -60,7 +60,7 @@ impl<'a> History<'a> {
     async fn transact(&mut self, to: TxKind, wei: u64, input: Vec<u8>) {
         let value = U256::from(wei);
         let (hash, raw) =
-            sign(&self.account, DEV_CHAIN_ID, self.nonce, to, value, input.into(), 12_000_000, Fees::default());
+            sign(&self.account, DEV_CHAIN_ID, self.nonce, to, value, input.into(), 9_000_000, Fees::default());
         self.nonce += 1;
         self.node.rpc.call("eth_sendRawTransaction", json!([raw])).await.unwrap();
         let receipt = self.node.wait_for_receipt(&hash, WAIT).await.unwrap();

@@ -61,11 +61,11 @@ pub enum ThingCommand {
     Replay(replay::ReplayArgs),
     /// Deploy a contract that raises an alarm when a value of a thing exceeds a limit
     Alarm(alarm::AlarmArgs),
-    /// Add funds to the contract of an alarm or another trigger, and resume the trigger if it is suspended
+    /// Add funds to the contract of an alarm or another trigger, and resume the trigger
     Resume(resume::ResumeArgs),
     /// Deliver the failed firings or whole messages of a trigger again
     Retry(retry::FiringArgs),
-    /// Give up the failed firings of a trigger, so that the messages behind them are delivered
+    /// Give up the failed firings of a trigger, so that later messages are delivered
     Skip(retry::FiringArgs),
     /// Read a property from the device through the chain, as a contract would. All members can see the reply
     Read(command::ReadArgs),
