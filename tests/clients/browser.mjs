@@ -58,9 +58,11 @@ const container = await call('pervade_resolveThing', 'urn:dev:container-4711');
 await step('displays the values, readings, positions, grants and triggers of a thing', async () => {
   const page = await open(`${url}/#/thing/${container}`);
   await page.getByRole('heading', { name: 'Container 4711', level: 1 }).waitFor();
-  const { observations } = await call('pervade_getObservations', { source: container, order: 'newestFirst', limit: '0x1' });
-  assert.equal(observations[0].observation.kind, 'position');
-  await shows(page, `${observations[0].observation.value.latitude.toFixed(5)}°`);
+  const { observations } = await call('pervade_getObservations', { source: container, order: 'newestFirst', limit: '0x2' });
+  // The last position to arrive is from a backlog, so the page must show the one before it.
+  const [stored, live] = observations.map((entry) => entry.observation);
+  assert.ok(BigInt(stored.timeMs) < BigInt(live.timeMs));
+  await shows(page, `${live.value.latitude.toFixed(5)}°`);
   await page.locator('.chart canvas').waitFor();
   await page.locator('.map .marker.last').waitFor();
   await shows(page, 'may read, write, invoke, watch');
