@@ -49,6 +49,19 @@ pub(crate) fn open_keystore(file: &Path, password: Option<&Path>, chain_id: u64)
     Ok(keys::unlock_keystore(file, password)?)
 }
 
+/// Opens a keystore. Without one, returns the first funded account of a development chain, and `None` on any other.
+pub(crate) fn open_or_default(
+    file: Option<&Path>,
+    password: Option<&Path>,
+    chain_id: u64,
+) -> Result<Option<PrivateKeySigner>, CliError> {
+    match file {
+        Some(file) => open_keystore(file, password, chain_id).map(Some),
+        None if chain_id == DEV_CHAIN_ID => Ok(mnemonic_accounts(1)?.pop()),
+        None => Ok(None),
+    }
+}
+
 /// A signing account with a connection to a node.
 #[derive(Debug)]
 pub struct Account {
@@ -66,14 +79,10 @@ impl Account {
     pub async fn open(args: &AccountArgs) -> Result<Self, CliError> {
         let node = Remote::new(&args.remote.rpc);
         let chain_id: u64 = node.call::<U64>("eth_chainId", json!([])).await?.to();
-        let key = match &args.key {
-            Some(key) => open_keystore(key, args.password.as_deref(), chain_id)?,
-            None if chain_id == DEV_CHAIN_ID => mnemonic_accounts(1)?.remove(0),
-            None => {
-                let reason =
-                    "is missing; pass the keystore of the sending account (create one with `pervade keys new`)".into();
-                return Err(CliError::Setting { setting: "key", reason });
-            }
+        let Some(key) = open_or_default(args.key.as_deref(), args.password.as_deref(), chain_id)? else {
+            let reason =
+                "is missing; pass the keystore of the sending account (create one with `pervade keys new`)".into();
+            return Err(CliError::Setting { setting: "key", reason });
         };
         Self::new(node, &key, chain_id)
     }

@@ -120,3 +120,30 @@ fn a_table_is_checked_against_a_mapping_that_is_given_by_its_id() {
     );
     assert_eq!(String::from_utf8_lossy(&offline.stdout).lines().count(), 1);
 }
+
+#[test]
+fn a_device_registers_and_publishes_on_a_development_node() {
+    let temp = tempfile::tempdir().unwrap();
+    let dir = temp.path();
+    let [port] = free_ports();
+    let node = RunningNode::start(dir, port, "--dev --datadir data");
+    node.wait_until("it answers", || node.is_zero("eth_blockNumber").is_some());
+    let rpc = format!("--rpc http://127.0.0.1:{port}");
+    let key = pervade_node::dev::mnemonic_accounts(1).unwrap().remove(0);
+    let owner = key.address();
+    succeed(dir, &format!("mapping define climate/json-sensor {rpc}"));
+    succeed(dir, &format!("device new logger.json --id urn:x:logger --owner {owner} --from-genesis data/genesis.json"));
+
+    let registered = succeed(dir, &format!("device register logger.json {rpc}"));
+    let hash = registered.lines().find_map(|line| line.strip_prefix("transaction ")).unwrap();
+    assert!(succeed(dir, &format!("device verify logger.json --receipt {hash} {rpc}")).contains("succeeded  true"));
+
+    write(dir, "key.hex", alloy_primitives::hex::encode(key.to_bytes()));
+    write(dir, "password.txt", "staple\n");
+    succeed(dir, "keys import key.hex owner.json --password password.txt");
+    let message = r#"{"temperature":4.5} --mapping climate/json-sensor"#;
+    succeed(dir, &format!("device publish logger.json {message} --account owner.json --password password.txt {rpc}"));
+    node.wait_until("it has the reading", || {
+        String::from_utf8_lossy(&run(dir, &format!("thing latest urn:x:logger {rpc}")).stdout).contains("4.5")
+    });
+}

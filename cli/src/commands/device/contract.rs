@@ -1,5 +1,5 @@
 //! `pervade device send` and `pervade device call`: invoke any contract function by its signature.
-use super::{DeviceArgs, PayerArgs, abi};
+use super::{ChainClient, DeviceArgs, PayerArgs, abi};
 use crate::{
     CliError,
     commands::{address::address, amount::amount},
@@ -7,7 +7,7 @@ use crate::{
 use alloy_json_abi::Function;
 use alloy_primitives::{Address, B256, U256};
 use clap::Args;
-use pervade_client::{Account, Call, ClientError, Key, ProvedReceipt, blocking::ChainClient};
+use pervade_client::{Account, Call, ClientError, Key, ProvedReceipt};
 use std::time::{Duration, Instant};
 
 /// The maximum time to wait for a transaction's receipt.

@@ -32,7 +32,8 @@ pub struct NewArgs {
     /// --id]
     #[arg(long, value_name = "HASH", requires = "owner")]
     pub thing: Option<B256>,
-    /// Genesis file of the chain, which the device uses as its root of trust
+    /// Genesis file of the chain, which the device uses as its root of trust. `pervade node --dev` writes it into its
+    /// --datadir
     #[arg(long, value_name = "FILE")]
     pub from_genesis: PathBuf,
     /// Hash of a later block to trust instead of genesis, so that the keys of former validators cannot deceive the

@@ -1,6 +1,7 @@
 //! `pervade device`: acts as a device with its own key, as firmware built on the SDK would.
 mod broker;
 mod contract;
+mod development;
 mod file;
 mod publish;
 mod readings;
@@ -13,9 +14,12 @@ use super::abi;
 use crate::{CliError, remote::RemoteArgs};
 use alloy_primitives::B256;
 use clap::{Args, Subcommand};
+use development::DeviceConnection;
 use file::DeviceFile;
-use pervade_client::{Account, HttpRpcClient, Secp256k1Key, blocking::ChainClient};
+use pervade_client::{Account, HttpRpcClient, Secp256k1Key};
 use std::path::PathBuf;
+
+type ChainClient = pervade_client::blocking::ChainClient<DeviceConnection>;
 
 /// The subcommands of `pervade device`.
 #[derive(Debug, Subcommand)]
@@ -52,9 +56,9 @@ pub struct DeviceArgs {
 /// The account that pays for transactions.
 #[derive(Debug, Args)]
 pub struct PayerArgs {
-    /// Keystore of the account that pays for the transaction
+    /// Keystore of the account that pays for the transaction. A development chain defaults to its first funded account
     #[arg(long, value_name = "KEYSTORE")]
-    pub account: PathBuf,
+    pub account: Option<PathBuf>,
     /// File whose first line is the keystore password. If unset, prompt for it
     #[arg(long, env = "PERVADE_PASSWORD", value_name = "FILE")]
     pub password: Option<PathBuf>,
@@ -64,7 +68,8 @@ impl DeviceArgs {
     /// Reads the device file, and verifies the chain from the trusted block to the node's head.
     fn open(&self) -> Result<(DeviceFile, ChainClient), CliError> {
         let device = DeviceFile::read(&self.device)?;
-        let mut chain = ChainClient::connect(HttpRpcClient::new(&self.remote.rpc)?, device.chain(), device.trusted)?;
+        let connection = DeviceConnection { node: HttpRpcClient::new(&self.remote.rpc)?, chain: device.chain() };
+        let mut chain = ChainClient::connect(connection, device.chain(), device.trusted)?;
         chain.follow()?;
         Ok((device, chain))
     }
@@ -72,7 +77,11 @@ impl DeviceArgs {
 
 impl PayerArgs {
     fn open(&self, chain_id: u64) -> Result<Account<Secp256k1Key>, CliError> {
-        let signer = crate::account::open_keystore(&self.account, self.password.as_deref(), chain_id)?;
+        let signer = crate::account::open_or_default(self.account.as_deref(), self.password.as_deref(), chain_id)?;
+        let signer = signer.ok_or_else(|| CliError::Argument {
+            name: "--account",
+            reason: "is missing; pass the keystore of the account that pays".into(),
+        })?;
         let key = Secp256k1Key::new(&B256::from(signer.to_bytes()))?;
         Ok(Account::new(key, chain_id)?)
     }

@@ -157,10 +157,10 @@ pub(super) fn run(args: &PublishArgs) -> Result<(), CliError> {
     let path = outbox_file(&args.device.device);
     let broker = args.mqtt.as_deref().map(Broker::parse).transpose()?;
     queue(args, &file, &path)?;
-    match args.account.clone() {
-        Some(account) => deliver(args, &file, &path, &PayerArgs { account, password: args.password.clone() }),
-        None => block_on(forward(&path, broker.as_ref()))?,
+    if args.account.is_none() {
+        return block_on(forward(&path, broker.as_ref()))?;
     }
+    deliver(args, &file, &path, &PayerArgs { account: args.account.clone(), password: args.password.clone() })
 }
 
 /// Signs and stores the new messages. The outbox numbers them consecutively across runs. A new outbox is a new boot,
