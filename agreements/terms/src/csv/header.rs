@@ -6,7 +6,7 @@ use pervade_semantics::ucum::{Conversion, Unit};
 /// The names of the column with the time, in lowercase. Without one, the time is in the first column.
 const TIME_NAMES: [&str; 7] = ["time", "timestamp", "date", "datetime", "zeit", "datum", "uhrzeit"];
 /// The units in a column's name, in lowercase, with their UCUM codes.
-const UNITS: [(&str, &str); 27] = [
+const UNITS: &[(&str, &str)] = &[
     ("wh", "W.h"),
     ("kwh", "kW.h"),
     ("mwh", "MW.h"),
@@ -14,6 +14,13 @@ const UNITS: [(&str, &str); 27] = [
     ("w.h", "W.h"),
     ("kw.h", "kW.h"),
     ("mw.h", "MW.h"),
+    ("watthours", "W.h"),
+    ("wattstunden", "W.h"),
+    ("kilowatthours", "kW.h"),
+    ("kilowattstunden", "kW.h"),
+    ("megawatthours", "MW.h"),
+    ("megawattstunden", "MW.h"),
+    ("kj", "kJ"),
     ("mj", "MJ"),
     ("gj", "GJ"),
     ("kw", "kW"),
@@ -25,6 +32,8 @@ const UNITS: [(&str, &str); 27] = [
     ("celsius", "Cel"),
     ("°f", "[degF]"),
     ("℉", "[degF]"),
+    ("ºf", "[degF]"),
+    ("degreesf", "[degF]"),
     ("degf", "[degF]"),
     ("fahrenheit", "[degF]"),
     ("kelvin", "K"),
@@ -33,8 +42,19 @@ const UNITS: [(&str, &str); 27] = [
     ("inches", "[in_i]"),
     ("m3", "m3"),
     ("m³", "m3"),
+    ("ft3", "[cft_i]"),
+    ("ft³", "[cft_i]"),
+    ("cuft", "[cft_i]"),
+    ("hl", "hL"),
+    ("liter", "L"),
     ("liters", "L"),
+    ("litre", "L"),
+    ("litres", "L"),
 ];
+/// The units whose size depends on the country or the supplier.
+const UNCLEAR_UNITS: [&str; 6] = ["gal", "gallons", "therm", "therms", "ccf", "btu"];
+const LATITUDE_NAMES: [&str; 3] = ["latitude", "lat", "breitengrad"];
+const LONGITUDE_NAMES: [&str; 5] = ["longitude", "lon", "lng", "long", "längengrad"];
 /// The units that may be other words, as in `Phase C` or `Energy in`. See [`stated_unit`].
 const SHORT_UNITS: [(&str, &str); 9] = [
     ("w", "W"),
@@ -104,9 +124,12 @@ pub(super) fn last_heading(mut above: Vec<Row>) -> Result<Option<Row>, TableErro
 }
 
 /// Returns the column of each source. They are in the order of the offer, unless the header's names say otherwise.
-pub(super) fn positions(header: &Row, time: usize, columns: &[Column]) -> Result<Vec<usize>, TableError> {
-    let width = header.width().max(header.cells.len().min(columns.len() + 1));
-    let others = Vec::from_iter((0..width).filter(|index| *index != time));
+///
+/// The columns in `taken`, such as that of the time, are no source's.
+pub(super) fn positions(header: &Row, taken: &[usize], columns: &[Column]) -> Result<Vec<usize>, TableError> {
+    let needed = columns.len() + taken.len();
+    let width = header.width().max(header.cells.len().min(needed));
+    let others = Vec::from_iter((0..width).filter(|index| !taken.contains(index)));
 
     // A name that several sources have, such as that of their device, tells nothing.
     let is_shared =
@@ -131,7 +154,6 @@ pub(super) fn positions(header: &Row, time: usize, columns: &[Column]) -> Result
         match Vec::from_iter(others.iter().filter(|index| is_named(source, **index))).as_slice() {
             [only] if !positions.contains(*only) => positions.push(**only),
             _ => {
-                let needed = columns.len() + 1;
                 let cause = match width == needed {
                     true => "the names of the columns are in another order than the offer's sources".to_owned(),
                     false => format!("expected {needed} columns, but found {width}"),
@@ -147,11 +169,33 @@ pub(super) fn positions(header: &Row, time: usize, columns: &[Column]) -> Result
     Ok(positions)
 }
 
+/// Returns the columns with the latitude and the longitude, if a header has one of each.
+pub(super) fn coordinate_columns(header: &Row) -> Option<[usize; 2]> {
+    let only = |names: &[&str]| {
+        let is_named = |index: &usize| words(&header.cells[*index]).iter().any(|word| names.contains(&word.as_str()));
+        let [index] = Vec::from_iter((0..header.cells.len()).filter(is_named)).try_into().ok()?;
+        Some(index)
+    };
+    Some([only(&LATITUDE_NAMES)?, only(&LONGITUDE_NAMES)?]).filter(|[latitude, longitude]| latitude != longitude)
+}
+
+/// Splits a name into words, but keeps a unit together that is written as two, such as `deg F`, `k Wh` or `watt-hours`.
+fn words_with_units(name: &str) -> Vec<String> {
+    let mut joined = Vec::<String>::new();
+    for word in words(name) {
+        match joined.last_mut() {
+            Some(last) if UNITS.iter().any(|(unit, _)| *unit == format!("{last}{word}")) => last.push_str(&word),
+            _ => joined.push(word),
+        }
+    }
+    joined
+}
+
 /// Returns the UCUM unit in a name such as `Energy (Wh)`, `energy_wh` or `Price (ct/kWh)`.
 fn stated_unit(name: &str) -> Option<String> {
     let find = |units: &[(&str, &'static str)], word: &str| units.iter().find(|it| it.0 == word).map(|it| it.1);
-    let words = words(name);
-    let Some((at, unit)) = words.iter().enumerate().rev().find_map(|(at, word)| Some((at, find(&UNITS, word)?))) else {
+    let words = words_with_units(name);
+    let Some((at, unit)) = words.iter().enumerate().rev().find_map(|(at, word)| Some((at, find(UNITS, word)?))) else {
         let bracketed = name.split(['(', '[', ')', ']']).skip(1).find_map(|it| find(&SHORT_UNITS, &it.to_lowercase()));
         let is_temperature = words.first().is_some_and(|word| word.starts_with("temp"));
         let degrees = words.last().filter(|word| is_temperature && ["c", "f", "k"].contains(&word.as_str()));
@@ -171,7 +215,19 @@ fn stated_unit(name: &str) -> Option<String> {
 
 /// Returns the conversion from the unit in a column's name to that of its source, if both are known.
 pub(super) fn conversion(name: &str, column: &Column) -> Result<Option<Conversion>, String> {
-    let Some(mut stated) = stated_unit(name).filter(|_| !column.unit.is_empty()) else { return Ok(None) };
+    let needed = &column.unit;
+    let refusal =
+        || format!("the unit of the column {name:?} cannot be converted to {needed}; export the readings in that unit");
+    if needed.is_empty() {
+        return Ok(None);
+    }
+    let Some(mut stated) = stated_unit(name) else {
+        // A source can be in such a unit itself.
+        let is_unclear = |word: &String| UNCLEAR_UNITS.contains(&word.as_str());
+        let is_refused = words(name).iter().any(is_unclear) && !words(needed).iter().any(is_unclear);
+        return if is_refused { Err(refusal()) } else { Ok(None) };
+    };
+
     // `price_kwh` is a price per kWh, and `Energy/kWh` is an energy.
     match (column.unit.contains('/'), stated.strip_prefix("1/")) {
         (true, None) if !stated.contains('/') => stated = format!("1/({stated})"),
@@ -179,8 +235,5 @@ pub(super) fn conversion(name: &str, column: &Column) -> Result<Option<Conversio
         _ => {}
     }
     let (Ok(from), Ok(to)) = (Unit::parse(&stated), Unit::parse(&column.unit)) else { return Ok(None) };
-    Conversion::new(&from, &to).map(Some).map_err(|_| {
-        let needed = &column.unit;
-        format!("the unit of the column {name:?} cannot be converted to {needed}; export the readings in that unit")
-    })
+    Conversion::new(&from, &to).map(Some).map_err(|_| refusal())
 }

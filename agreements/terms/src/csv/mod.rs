@@ -70,8 +70,12 @@ impl Table {
                 if written.is_empty() {
                     continue;
                 }
-                let cell = match (kind, notations.get(position)) {
-                    (None | Some(ValueKind::Number), Some(notation)) => notation.normalize(written),
+                let cell = match (kind, notations.get(position), layout.coordinates) {
+                    (_, _, Some([latitude, longitude])) if latitude == position => {
+                        // Degrees have no thousands, so either separator is the decimal one.
+                        Ok(format!("{written} {}", row.cells[longitude]).replace(',', "."))
+                    }
+                    (None | Some(ValueKind::Number), Some(notation), _) => notation.normalize(written),
                     _ => Ok(written.clone()),
                 };
                 let cell = cell.map_err(|problem| row.fault(problem))?;
@@ -122,6 +126,8 @@ struct Layout {
     zone: Option<TimeZone>,
     /// The column of each source.
     positions: Vec<usize>,
+    /// The columns of the latitude and the longitude, if a position has two. The first counts as its source's column.
+    coordinates: Option<[usize; 2]>,
     /// The conversion to each source's unit.
     conversions: Vec<Option<Conversion>>,
 }
@@ -131,7 +137,8 @@ impl Layout {
         let Some(header) = header else {
             let width = columns.len() + 1;
             let conversions = columns.iter().map(|_| None).collect();
-            return Ok(Self { width, time: 0, zone: zone.cloned(), positions: (1..width).collect(), conversions });
+            let positions = (1..width).collect();
+            return Ok(Self { width, time: 0, zone: zone.cloned(), positions, coordinates: None, conversions });
         };
 
         let time = match header::time_columns(header)[..] {
@@ -144,10 +151,22 @@ impl Layout {
             StatedZone::Utc => Some(TimeZone::UTC),
             StatedZone::Other => None,
         };
-        let positions = header::positions(header, time, columns)?;
+
+        // Trackers export a position as two columns.
+        let mut header = header.clone();
+        let mut taken = vec![time];
+        let tracker = columns.iter().find(|it| it.kind == Some(ValueKind::Position));
+        let coordinates = tracker.and_then(|_| header::coordinate_columns(&header));
+        let width = header.width().max(columns.len() + 1);
+        if let (Some(tracker), Some([latitude, longitude])) = (tracker, coordinates) {
+            header.cells[latitude] = tracker.names.first().cloned().unwrap_or_else(|| "position".to_owned());
+            taken.push(longitude);
+        }
+
+        let positions = header::positions(&header, &taken, columns)?;
         let conversions = positions.iter().zip(columns).map(|(at, it)| header::conversion(&header.cells[*at], it));
         let conversions = conversions.collect::<Result<_, _>>().map_err(|problem| header.fault(problem))?;
-        Ok(Self { width: header.width().max(columns.len() + 1), time, zone, positions, conversions })
+        Ok(Self { width, time, zone, positions, coordinates, conversions })
     }
 }
 

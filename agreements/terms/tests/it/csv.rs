@@ -1,6 +1,7 @@
 //! Series from CSV files.
 use pervade_readings::series::{Window, position, text};
 use pervade_rules::Rules;
+use pervade_semantics::ValueKind;
 use pervade_terms::{
     csv::{Column, Table},
     offer::bill_csv,
@@ -80,7 +81,11 @@ fn each_export_of_the_same_readings_gives_the_same_bill() {
         // 4 kWh at 0.50, less 0.4 kWh at 0.10.
         assert_eq!(bill(header, row).as_deref(), Ok("1.96"), "{header}");
     }
-    for (header, cause) in [("time,Solar,b", "another order"), ("time,Grid (kW),Solar", "cannot be converted")] {
+    for (header, cause) in [
+        ("time,Solar,b", "another order"),
+        ("time,Grid (kW),Solar", "cannot be converted"),
+        ("time,Grid (therms),Solar", "cannot be converted"),
+    ] {
         assert!(bill(header, "2027-03-01TH:00:00Z,N,N").unwrap_err().contains(cause), "{header}");
     }
 }
@@ -93,6 +98,14 @@ fn a_value_is_converted_from_the_unit_in_the_header() {
         ("Phase C", "41", "kW.h", 4_100),
         ("Energy/Wh", "2500", "kW.h", 250),
         ("Price (ct/kWh)", "8.5", "1/(MW.h)", 8_500),
+        ("Probe (deg F)", "41", "Cel", 500),
+        ("Probe (ºF)", "41", "Cel", 500),
+        ("k Wh", "2", "kW.h", 200),
+        ("Energy (kW h)", "2", "W.h", 200_000),
+        ("Energy (watt-hours)", "2500", "kW.h", 250),
+        ("Water (litres)", "2500", "m3", 250),
+        ("Gas (ft³)", "1000", "m3", 2_832),
+        ("Water (gal)", "2", "[gal_us]", 200),
         ("Rain (in)", "2", "mm", 5_080),
     ] {
         let column = Column { unit: unit.to_owned(), ..COLUMN };
@@ -100,6 +113,23 @@ fn a_value_is_converted_from_the_unit_in_the_header() {
         let series = table.series(Window { start: 0, end: 120, margin: 0 }, Rules::LATEST);
         assert_eq!(series[0].readings[0].value, hundredths, "{name}");
     }
+}
+
+#[test]
+fn a_position_can_have_a_column_for_each_coordinate() {
+    let named = |name: &str, kind| Column { names: vec![name.to_owned()], kind: Some(kind), ..COLUMN };
+    let columns = [named("position", ValueKind::Position), named("temperature", ValueKind::Number)];
+    for file in [
+        "time,position,temperature\n60,52.52 -13.405,4.5",
+        "time,lat,lon,probe\n60,52.52,-13.405,4.5",
+        "Time;Temperature;Longitude (°);Speed;Latitude (°)\n60;4,5;-13,405;80;52,520",
+    ] {
+        let table = Table::parse(file, &columns, None).unwrap();
+        let series = table.series(Window { start: 0, end: 120, margin: 0 }, Rules::LATEST);
+        let values = Vec::from_iter(series.iter().map(|it| it.readings[0].value));
+        assert_eq!(values, [position(525_200_000, -134_050_000), 450], "{file}");
+    }
+    assert_eq!(Table::parse("time,lat,lon,probe\n60,52.52,,4.5", &columns, None).unwrap_err().line, 2);
 }
 
 #[test]

@@ -89,6 +89,7 @@ pub(super) fn rows(text: &str, base_ms: u64, mapping: Option<&Mapping>) -> Resul
             if has_new_column {
                 check_names(mapping, &members, time_ms).map_err(|problem| header.fault(problem))?;
             }
+            check_numbers(mapping, &members, time_ms).map_err(|problem| row.fault(problem))?;
             is_read = is_read || count_readings(mapping, &members, time_ms) > 0;
         }
         payloads.push(TimedPayload { time_ms, payload: object(&members) });
@@ -149,6 +150,35 @@ fn check_names(mapping: &Mapping, members: &[Member], time_ms: u64) -> Result<()
     Ok(())
 }
 
+/// Refuses a text, such as `(1.25)` or `#DIV/0!`, that the mapping rejects where it would read a number.
+fn check_numbers(mapping: &Mapping, members: &[Member], time_ms: u64) -> Result<(), String> {
+    let count_rejections = |members: &[Member]| {
+        let decoded = mapping.read(B256::ZERO, object(members).as_bytes(), time_ms, &mut WorkCounter::default());
+        decoded.map_or(usize::MAX, |decoded| decoded.rejected.len())
+    };
+    let texts = Vec::from_iter((0..members.len()).filter(|index| members[*index].json.starts_with('"')));
+    let rejections = if texts.is_empty() { 0 } else { count_rejections(members) };
+    if rejections == 0 {
+        return Ok(());
+    }
+
+    // Each trial repairs one more text, because a mapping can reject a whole message for any one of them.
+    let mut repaired = members.to_vec();
+    for index in texts {
+        "1".clone_into(&mut repaired[index].json);
+        if count_rejections(&repaired) < rejections {
+            let Member { name, json } = &members[index];
+            return Err(format!(
+                "the column {name:?} has {json}, but the mapping needs a number such as -4.5; correct or clear the cell"
+            ));
+        }
+        if rejections != usize::MAX {
+            repaired[index] = members[index].clone();
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -180,6 +210,24 @@ mod tests {
         assert_eq!(read("time,temperature,Note").unwrap().len(), 1);
         assert!(read("time,Temperature (°F),humidity").unwrap_err().problem.contains("rename it to `temperature`"));
         assert!(read("time,a,b").unwrap_err().problem.contains("no reading"));
+    }
+
+    #[test]
+    fn a_text_in_the_place_of_a_number_is_refused() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../contracts/models/climate/json-sensor.mapping.json");
+        let mapping = crate::commands::mapping::load(file.as_ref(), None).unwrap().mapping;
+        let read = |cells: &str| {
+            let text = format!("time,note,temperature,humidity\n1790841600,ok,4,50\n1790841660,door open,{cells}");
+            rows(&text, 0, Some(&*mapping))
+        };
+        for cells in ["(1.25),50", "1.25-,50", "#DIV/0!,50", "n/a,", "NaN,NaN"] {
+            let error = read(cells).unwrap_err();
+            assert!(error.line == 3 && error.problem.contains("needs a number"), "{cells}: {error}");
+        }
+        // A sensor's fault is evidence, so an impossible number is still signed.
+        for cells in ["-1.25,50", ",50", "9999,50"] {
+            assert_eq!(read(cells).unwrap().len(), 2, "{cells}");
+        }
     }
 
     #[test]
