@@ -21,7 +21,7 @@ struct Quantity {
 }
 
 /// The property that only a message with a position can have.
-const ACCURACY: &str = "position/accuracy";
+pub(super) const ACCURACY: &str = "position/accuracy";
 const ANY: RangeInclusive<i32> = i32::MIN..=i32::MAX;
 static QUANTITIES: [Quantity; 15] = [
     Quantity {

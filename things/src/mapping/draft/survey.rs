@@ -1,7 +1,7 @@
 //! Gives each field a property and a rule. A rule counts only if it decodes every value that the examples have for it.
 use super::{
     fields::{Field, number, plain},
-    meaning::Meaning,
+    meaning::{ACCURACY, Meaning},
     position::Position,
     trial::Examples,
 };
@@ -13,6 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The scale of a generated property, unless an example has more decimals.
 const EXPONENT: i32 = -6;
+/// The ends of the IRIs of the properties that the template `cold-chain` accepts at only one scale. A generated
+/// model has that scale unless it rounds an example, so that one more field does not make a device unfit for agreements.
+const FIXED_SCALES: [(&str, i32); 2] = [("/Temperature", -2), (ACCURACY, 0)];
 
 /// The use that is made of a model's properties.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -106,6 +109,14 @@ impl Survey<'_> {
                 meaning.unit = Some((unit.to_owned(), UnitBasis::Assumed));
             }
             let generated = (usage == Use::Vocabulary).then(|| generated_property(iri, unit, field, &meaning));
+            if let Some(mut scaled) = generated.clone()
+                && let Some((_, exponent)) = FIXED_SCALES.into_iter().find(|(end, _)| iri.ends_with(end))
+            {
+                scaled["exponent"] = exponent.into();
+                if self.add(draft, &scaled, field, &meaning, Use::Lossless) {
+                    return;
+                }
+            }
             if self.add(draft, generated.as_ref().unwrap_or(property), field, &meaning, usage) {
                 return;
             }

@@ -403,3 +403,18 @@ fn the_user_assigns_properties_and_the_time() {
     assert_eq!(field("$.noise").property, None);
     assert_eq!(field("$.energy").unit_basis, Some(UnitBasis::Unknown));
 }
+
+#[test]
+fn another_field_leaves_a_tracker_the_scales_that_agreements_need() {
+    let exponent = |example: &str, end: &str| {
+        let mapping = compiled(&proposed(example));
+        mapping.model().properties().iter().find(|it| it.iri.ends_with(end)).unwrap().exponent
+    };
+    let tracker = r#"{"tempF":41.3,"lat":52.5,"lon":13.4,"accuracy":12,"door":false}"#;
+    assert!(readings(&proposed(tracker), tracker).contains(&"Temperature=5.17 Cel".to_owned()));
+    assert_eq!(exponent(tracker, "/Temperature"), -2);
+    assert_eq!(exponent(tracker, "/accuracy"), 0);
+    assert_eq!(exponent(r#"{"temperature":4.5,"door":false}"#, "/Temperature"), -2);
+    // A finer example is not rounded.
+    assert_eq!(exponent(r#"{"temperature":4.0625,"door":false}"#, "/Temperature"), -6);
+}

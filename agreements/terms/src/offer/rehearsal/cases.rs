@@ -136,7 +136,8 @@ impl<'a> Cases<'a> {
                 }
                 TemplateKind::ColdChain if index > 0 => (
                     is_number && it.unit == "Cel" && it.exponent == -2,
-                    "a temperature in hundredths of a degree Celsius",
+                    "a temperature in hundredths of a degree Celsius; give the device a mapping with such a model, for \
+                     example urn:pervade:model:cold-chain:1",
                 ),
                 TemplateKind::ColdChain if text(&self.raw["handover"]).is_empty() => {
                     (it.kind == ValueKind::Position, "a position, unless there is a handover text")
