@@ -65,6 +65,16 @@ impl Currency {
         Part::amount(self.format(amount), &self.code).into()
     }
 
+    /// Returns an upper bound for a sentence. That of a token is rounded up to four digits, because it can have 18 decimals.
+    pub fn say_bound(&self, amount: i128) -> Sentence {
+        if self.usual_places() == self.decimals || amount <= 0 {
+            return self.say(amount);
+        }
+        let dropped = amount.ilog10().saturating_sub(3).min(u32::from(self.decimals - self.usual_places()));
+        let step = 10_i128.pow(dropped);
+        self.say(amount.saturating_add(step - 1) / step * step)
+    }
+
     /// Parses an amount into the smallest unit.
     ///
     /// # Errors
@@ -141,6 +151,15 @@ pub(crate) fn ucum_of(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bound_in_ether_is_rounded_up() {
+        let ether = Currency::ether();
+        for (exact, shown) in [("5.896666667", "5.897"), ("1234.5612", "1234.57"), ("0.00001234", "0.00001234")] {
+            assert_eq!(ether.say_bound(ether.parse(exact).unwrap()).to_string(), format!("{shown} ether"));
+        }
+        assert_eq!(Currency::iso("EUR").unwrap().say_bound(54_967).to_string(), "549.67 EUR");
+    }
 
     #[test]
     fn a_point_that_may_separate_thousands_is_refused() {

@@ -205,10 +205,7 @@ impl<'a> AmendmentDraft<'a> {
         if let Some(name) = &self.file.referee {
             self.offer.referee = neutral("referee", name, "none")?;
         }
-        if !self.offer.is_public() && self.offer.arbiter.is_zero() {
-            return Err(invalid("arbiter", "a private or confidential agreement needs a member as its arbiter"));
-        }
-        Ok(())
+        offer::check_arbiter(chain, &self.offer)
     }
 
     fn change_details(&mut self) -> Result<(), OfferError> {

@@ -328,9 +328,7 @@ impl Draft {
         offer.arbiter = neutral("arbiter", file.arbiter.as_deref().filter(|name| *name != "validators"))?;
         offer.referee = neutral("referee", file.referee.as_deref())?;
         offer.proposer = by;
-        if !offer.is_public() && offer.arbiter.is_zero() {
-            return Err(invalid("arbiter", "a private or confidential agreement needs a member as its arbiter"));
-        }
+        check_arbiter(chain, offer)?;
         // Only an escrow gets here. A trial publishes nothing, and so needs no such choice.
         if !offer.streams.is_empty() && !offer.isConfidential && file.confidential.is_none() {
             let reason = "an escrow shows every member its amounts, which give the private readings away; use a \
@@ -371,6 +369,14 @@ impl Draft {
         (offer.annexRoot, offer.annexBytes) = (annex.root(), if offer.is_public() { encoded.len() as u32 } else { 0 });
         annex.check(offer).at("items").map(|()| encoded)
     }
+}
+
+/// Refuses an offer that the contract would refuse, because only a member's node can read private evidence.
+pub(crate) fn check_arbiter(chain: &dyn Chain, offer: &Offer) -> Result<(), OfferError> {
+    if offer.is_public() || (!offer.arbiter.is_zero() && chain.member(offer.arbiter)?.is_some()) {
+        return Ok(());
+    }
+    Err(invalid("arbiter", "a private or confidential agreement needs a member as its arbiter; name a third member"))
 }
 
 /// Returns the account that a field names by its address or by its member.

@@ -26,7 +26,10 @@ pub(super) fn resolve(
     let Some(device) = chain.find(id, given.fleet.as_deref())?.filter(|it| it.id.is_some()) else {
         return Err(invalid(
             "device",
-            format!("this node knows no device {id}; offer a private one on its owner's node"),
+            format!(
+                "this node knows no device {id}; check the ID. A private device needs its owner's node, a key with the \
+                 role private, and a first reading"
+            ),
         ));
     };
 

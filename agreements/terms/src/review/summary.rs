@@ -12,7 +12,7 @@ use crate::{
         gaps::bearing_party,
         rehearsal::{
             cases::Cases,
-            trips::{assumes_sleep, most_hidden, trusts_late_start},
+            trips::{assumes_sleep, most_hidden, place, trusts_late_start},
         },
     },
     parameters::{TemplateKind, int, list, text},
@@ -51,18 +51,36 @@ impl Figures {
         let currency = cases.scales.currency;
         let shown = |key: &str| cases.values.iter().find(|it| it.key == key).map(|it| &it.shown);
         let (charge, deductions) = match cases.schema.kind {
-            Some(TemplateKind::ColdChain) => (
-                sentence!("a freight of {} for a load at {} to {}", shown("price"), shown("low"), shown("high")),
-                Some(sentence!(
-                    "Deductions: {} per hour outside that band beyond {}, {} for a mean above {}, {} for a late \
-                     delivery, and everything for freezing. Without a delivery in the period, the freight is held.",
-                    shown("penaltyPerHour"),
-                    shown("allowedSeconds"),
-                    shown("meanPenalty"),
-                    shown("meanLimit"),
-                    shown("latePenalty")
-                )),
-            ),
+            Some(TemplateKind::ColdChain) => {
+                let destination = match text(&raw["handover"]) {
+                    "" => place_name(raw, "destination").map(|it| sentence!(" to {}", it)),
+                    _ => Some(" to the receiver who scans it".into()),
+                };
+                let origin = place_name(raw, "origin").map(|it| sentence!(" from {}", it));
+                // Without time for a late delivery, a delay holds the freight, and its penalty never applies.
+                let late = (int(&raw["lateSeconds"]) > 0).then(|| {
+                    sentence!(" {} for a delivery in the last {},", shown("latePenalty"), shown("lateSeconds"))
+                });
+                (
+                    sentence!(
+                        "a freight of {} for a load{}{} at {} to {}",
+                        shown("price"),
+                        origin,
+                        destination,
+                        shown("low"),
+                        shown("high")
+                    ),
+                    Some(sentence!(
+                        "Deductions: {} per hour outside that band beyond {}, {} for a mean above {},{} and \
+                         everything for freezing. Without a delivery in the period, the freight is held.",
+                        shown("penaltyPerHour"),
+                        shown("allowedSeconds"),
+                        shown("meanPenalty"),
+                        shown("meanLimit"),
+                        late
+                    )),
+                )
+            }
             Some(TemplateKind::Availability) => {
                 let tier = |it: &Value| {
                     sentence!(
@@ -99,7 +117,7 @@ impl Figures {
             Some(TemplateKind::ColdChain) => sentence!(
                 ", because a gap can hide a frost. Forgiven gaps hide at most {} unless the load {} or thaws \
                  faster than {} per hour",
-                currency.say(most_hidden(raw, cases.boundaries)),
+                currency.say_bound(most_hidden(raw, cases.boundaries)),
                 if trusts_late_start(raw) { "starts frozen, or freezes" } else { "freezes" },
                 say::quantity(&decimal(&raw["probe"]["maxChangePerHour"], 2), "°C")
             ),
@@ -111,6 +129,16 @@ impl Figures {
 
 fn decimal(raw: &Value, decimals: i32) -> String {
     format_decimal(I256::unchecked_from(int(raw)), decimals)
+}
+
+/// Returns the coordinates of the origin or the destination of a shipment, if it has that place.
+fn place_name(raw: &Value, name: &str) -> Option<Sentence> {
+    let [latitude, longitude] = place(raw, name)?;
+    let angle = |units: i128, positive: &str, negative: &str| {
+        let degrees = format_decimal(I256::unchecked_from(units.saturating_abs()), 7);
+        sentence!("{}° {}", Part::number(degrees, ""), if units < 0 { negative } else { positive })
+    };
+    Some(sentence!("{} {}", angle(latitude, "N", "S"), angle(longitude, "E", "W")))
 }
 
 /// Describes the prices of a register of the template `metered`.

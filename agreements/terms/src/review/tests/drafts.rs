@@ -153,6 +153,14 @@ fn shipment(is_private: bool, changes: Value) -> World {
 }
 
 #[test]
+fn the_arbiter_of_a_private_agreement_must_belong_to_a_member() {
+    // The account ".2" belongs to no member.
+    let refusal = |is_private| shipment(is_private, json!({"arbiter": ".2"})).draft("seller").err();
+    assert!(refusal(true).unwrap().to_string().contains("name a third member"));
+    assert!(refusal(false).is_none());
+}
+
+#[test]
 fn an_offer_is_confidential_by_default_if_a_source_is_private() {
     // The chain shows the highest amount, which is the freight of 2,000.00, unless the offer is confidential.
     for (is_private, changes, expected) in [

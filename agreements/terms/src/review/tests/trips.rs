@@ -90,6 +90,22 @@ fn a_trip_with_time_for_a_late_delivery_is_rehearsed_as_punctual() {
 }
 
 #[test]
+fn the_summary_names_the_places_and_only_a_late_penalty_that_can_apply() {
+    let summary = |changes| shipment(changes).offered_by("seller").summary.join(" ");
+    let places = summary(json!({
+        "parameters.origin": {"latitude": "-33.45", "longitude": "-70.66"},
+        "parameters.destination": {"latitude": "-33.04", "longitude": "-71.6"},
+    }));
+    assert!(places.contains("a load from 33.45° S 70.66° W to 33.04° S 71.6° W at 2"), "{places}");
+    assert!(!places.contains("late") && !places.contains("200.00 EUR for"), "{places}");
+
+    // The default penalty is 10% of the freight.
+    let late = summary(json!({"parameters.lateSeconds": "1h"}));
+    assert!(late.contains("a load to 52.52° N 13.405° E at"), "{late}");
+    assert!(late.contains(", 200.00 EUR for a delivery in the last 1h, and everything"), "{late}");
+}
+
+#[test]
 fn the_review_says_if_a_late_load_needs_a_decision() {
     let found = ["0s", "1h"].map(|it| notes(&shipment(json!({"parameters.lateSeconds": it})), "false-delivery"));
     assert_eq!(found.map(|it| it.contains("set lateSeconds")), [true, false]);
