@@ -13,11 +13,18 @@ function load(path) {
 
 const { csvRow } = await load("src/csv.ts");
 const { difference, edited, edits } = await load("src/agreements/difference.ts");
+const { rounded } = await load("src/format.ts");
 const { Notation } = await load("src/notation.ts");
 
 test("CSV cells are escaped as in Rust", () => {
   const examples = JSON.parse(readFileSync(new URL("../history/csv/cells.json", import.meta.url)));
   assert.deepEqual(examples.map(([cell]) => csvRow(["first", cell])), examples.map(([, written]) => `first,${written}\r\n`));
+});
+
+test("only a reading with more decimal places than a sensor has is rounded", () => {
+  for (const value of [21.0625, 1234567.891, -0.0004, 0, 1e21]) assert.equal(rounded(value), value);
+  // The inputs are 50 km/h in m/s, 41.3 °F and -0.5 °F in °C, a meter in kWh, and a trace.
+  assert.deepEqual([13.888889, 5.166667, -18.055556, 123456.789012, 0.00001234567].map(rounded), [13.89, 5.17, -18.06, 123456.79, 0.0000123]);
 });
 
 // The spellings are those of the Unicode CLDR.

@@ -5,7 +5,7 @@ export interface Affordance {
   kind: "property" | "action" | "event";
   text: string;
   unit: string;
-  /** The schemes and hosts of the affordance's forms. */
+  /** The schemes and hosts of the affordance's forms, with their MQTT topics. */
   endpoints: string[];
 }
 
@@ -34,11 +34,18 @@ export function readDescription(json: string): Description {
     Object.entries(object(thing[member])).map(([name, value]): Affordance => {
       const described = object(value);
       const forms = Array.isArray(described.forms) ? described.forms.map(object) : [];
-      const endpoints = [...new Set(forms.map(({ href }) => endpoint(text(href), text(thing.base))).filter(Boolean))];
+      const endpoints = [...new Set(forms.map((form) => endpointOf(form, text(thing.base))).filter(Boolean))];
       return { name, kind, text: text(described.description) || text(described.title), unit: text(described.unit), endpoints };
     }),
   );
   return { isFleet: [thing["@type"]].flat().includes("tm:ThingModel"), title: text(thing.title), text: text(thing.description), manufacturer: text(object(thing.manufacturer).name) || text(thing.manufacturer), affordances };
+}
+
+function endpointOf(form: Record<string, unknown>, base: string): string {
+  const server = endpoint(text(form.href), base);
+  const path = text(form.href).match(/^mqtts?:\/\/[^/]*\/([^?]*)/)?.[1];
+  const topic = text(form["mqv:filter"]) || text(form["mqv:topic"]) || path;
+  return server && topic ? `${server}/${topic}` : server;
 }
 
 function endpoint(address: string, base: string): string {

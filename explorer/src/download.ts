@@ -46,12 +46,12 @@ const plain = (kind: string, value: unknown): Cell => (kind === "position" ? Obj
 function readingRow(entry: ObservationEntry): Cell[] {
   const { kind, value, number, exponent, unit, iri, property, subject, timeSource } = entry.observation;
   const exact = kind === "number" ? decimal(signed(number), exponent) : plain(kind, value);
-  return [iso(observedAt(entry)), iri ?? property, exact, unit, entry.source, subject, entry.trustLevel, entry.possibleDuplicate, Number(entry.blockNumber), entry.transactionHash, timeSource];
+  return [iso(observedAt(entry)), iri ?? property, exact, unit, entry.source, subject, entry.trustLevel, entry.possibleDuplicate, Number(entry.blockNumber), entry.transactionHash, timeSource, entry.replayed ?? false];
 }
 
 /** Saves readings in time order, with exact values in the units of their models. Returns a warning if some are missing. */
 export async function saveReadings(name: string, filter: ReadingFilter): Promise<string | void> {
-  const rows: Cell[][] = [["time", "property", "value", "unit", "source", "subject", "trust_level", "possible_duplicate", "block", "transaction", "time_source"]];
+  const rows: Cell[][] = [["time", "property", "value", "unit", "source", "subject", "trust_level", "possible_duplicate", "block", "transaction", "time_source", "replayed"]];
   let page: ObservationPage | undefined;
   let isIncomplete = false;
   do {

@@ -162,6 +162,18 @@ function withSymbol(text: string, unit: string): string {
   return `${text}${symbol && (/^[°%]$/.test(symbol) ? symbol : `\u00a0${symbol}`)}`;
 }
 
+/** The most decimal places of a reading that is shown as it is. More come from a conversion, such as 50 km/h to 13.888889 m/s. */
+const EXACT_PLACES_MAX = 4;
+
+/** Rounds a reading with more decimal places than a sensor has to hundredths, or to three digits if it is below 1. */
+export function rounded(value: number): number {
+  if (Number(value.toFixed(EXACT_PLACES_MAX)) === value) return value;
+  return Number(Math.abs(value) >= 1 ? value.toFixed(2) : value.toPrecision(3));
+}
+
+/** Formats a reading for people. A limit needs `formatNumber` or `formatQuantity`, which do not round. */
+export const formatReading = (value: number, unit: string): string => formatNumber(rounded(value), unit);
+
 /** Formats an approximate number in the user's display unit. `places` aligns the numbers of a column. */
 export function formatNumber(value: number, unit: string, places?: number): string {
   const fixed = imperialOf(unit)?.[3] ?? places;
@@ -187,11 +199,17 @@ export function observed(observation: Observation): string {
   return kind === "number" ? formatQuantity(signed(number), exponent, unit) : displayed(kind === "bytes" ? { kind, unit, value: data } : observation, 5);
 }
 
+/** Like `observed`, but rounds as `formatReading` does. */
+export function observedBriefly(observation: Observation): string {
+  const exact = observation.kind === "number" ? decimal(signed(observation.number), observation.exponent) : "";
+  return (exact.split(".")[1]?.length ?? 0) > EXACT_PLACES_MAX ? formatReading(Number(exact), observation.unit) : observed(observation);
+}
+
 /** Formats a value from the node's catalog, with coordinates to `digits` decimal places. */
 export function displayed({ kind, value, unit }: Pick<Observation, "kind" | "value" | "unit">, digits = 3): string {
   switch (kind) {
     case "number":
-      return formatNumber(Number(value), unit);
+      return formatReading(Number(value), unit);
     case "bool":
       return value ? "yes" : "no";
     case "position": {

@@ -112,7 +112,7 @@ export async function testOperations(binary) {
       await button(page, 'All').click();
       const rows = (await download(page, 'Download CSV')).trim().split('\r\n');
       assert.equal(rows.length, 1 + 3 * TRUCK_MESSAGES);
-      assert.match(rows[1], /,(payload|message)$/);
+      assert.match(rows[1], /,(payload|message),false$/);
       assert.ok(rows[1].includes(`Z,${TEMPERATURE},4.2,Cel,${net.trucks[7]},`), rows[1]);
       const file = join(net.directory, `${size}.proof.jsonl`);
       page.once('dialog', (dialog) => dialog.accept());

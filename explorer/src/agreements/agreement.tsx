@@ -93,6 +93,7 @@ function Progress({ details, user, device }: { details: AgreementDetails; user?:
         <Proposals details={details} />
         <Panel title="What happens next">
           <p><Sentence parts={nextStepParts} />{deadline < Infinity && ` The next deadline is ${clock.show(deadline)}.`}</p>
+          {status === "offered" && (details.arbiter || details.referee) && <p class="note">Besides the parties, a named arbiter or referee must consent, and so must the account that owns a private device.</p>}
           {started.some(({ stage, deadline }) => stage === "open" && !deadline) && <p class="note">The parties’ nodes send their statements by themselves. They wait for readings from after the period’s end, but no longer than the time to confirm a bill.</p>}
           {canceled && <p class="notice">The agreement ends early, on {clock.show(canceled.start)}. The history below says why.</p>}
           {user && (status === "offered" || status === "active") && !actions.some(({ kind }) => kind === "amend" || kind === "decline") && <BeyondRights summary={details.summary} user={user} />}

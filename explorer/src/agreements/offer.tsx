@@ -145,8 +145,8 @@ function Units({ form, place, sources }: { form: TermsForm; place: Place; source
   );
 }
 
-/** Returns whether a form shows a parameter without folding it away. */
-export const isMain = (form: TermsForm, { name, isOptional }: FormField): boolean => !isOptional || name in (form.example?.parameters ?? {});
+/** Returns whether a form shows a parameter without folding it away. A customer's review objects to a shipment without an origin. */
+export const isMain = (form: TermsForm, { name, isOptional }: FormField): boolean => !isOptional || name === "origin" || name in (form.example?.parameters ?? {});
 
 /** `unset` is the text for leaving the choice open. */
 export function BearerFields({ bearer, cap, currency, unset }: { bearer: Place; cap: Place; currency: string; unset: string }) {
@@ -180,7 +180,7 @@ function OfferFields({ form: initial, offer, onChange }: Draft & { onChange: (of
           <AccountField place={field("supplier")} label="Supplier" help={isInsurance(offer.terms) ? "The insured, who gets the payout." : "Is paid."} />
           <AccountField place={field("customer")} label="Customer" help={isInsurance(offer.terms) ? "The insurer, who pays." : "Pays."} />
           <AccountField place={field("referee")} label="Referee" none="No one" help="A person who divides an amount that the readings leave open." />
-          <AccountField place={field("arbiter")} label="Arbiter" none="The validators" help="Recomputes a disputed bill. Private devices and confidential prices need a member." />
+          <AccountField place={field("arbiter")} label="Arbiter" none="The validators" help="Recomputes a disputed bill. Private devices and confidential prices need a third member." />
         </div>
       </Panel>
       <Panel title="Order">
@@ -285,12 +285,16 @@ function Sources({ form, place, items }: { form: TermsForm; place: Place; items:
 export function SourceFields({ place, required }: { place: Place; required: boolean }) {
   const text = String(at(place, "device").value ?? "");
   const things = useQuery(`devices ${text}`, () => queryCatalog("pervade_getCatalog", { text: text.slice(0, SEARCH_MAX), ...pageOf(0, SUGGESTIONS) })).value?.things ?? [];
-  const values = things.find(({ id }) => id === text)?.values ?? [];
+  const chosen = things.find(({ id }) => id === text);
+  const values = chosen?.values ?? [];
+  // An offer needs the ID. Anyone can give a device any name, so the user chooses among the namesakes.
+  const namesakes = chosen ? [] : things.filter(({ title }) => title && title.toLowerCase() === text.trim().toLowerCase());
   return (
     <>
       <Input place={at(place, "device")} label="Device" required={required} placeholder="Search by name or ID" suggestions={things.map(({ id, title }) => [id, title ?? undefined])} />
       <Input place={at(place, "property")} label="Reading" placeholder="The only one that fits" suggestions={values.map(({ iri, property }) => [iri ?? property, propertyName(iri, property)])} />
-      <Input place={at(place, "subject")} label="Sensor" placeholder="If there are several, such as probe" />
+      <Input place={at(place, "subject")} label="Sensor" placeholder="Only if it has several" />
+      {namesakes.length > 0 && <p class="whole actions"><small>That is a name. Choose the device by its ID:</small>{namesakes.map(({ thing, id }) => <button key={thing} type="button" class="small" onClick={() => at(place, "device").set(id)}>{id}</button>)}</p>}
     </>
   );
 }

@@ -4,13 +4,14 @@ import { useEffect, useState } from "preact/hooks";
 import { useClock } from "../clock";
 import { useAction } from "../components/action";
 import { Panel } from "../components/layout";
+import { Account } from "../components/names";
 import { PriceKeyForm, needsKey } from "../components/private";
 import { FieldLabels, type Part, Sentence } from "../components/sentence";
 import { ether, plural, shorten } from "../format";
 import { useQuery } from "../live";
 import { useUser } from "../wallet";
 import { Lines } from "./bill";
-import { type AgreementReview, type Hex, type ReviewFact, type ReviewSection, type TermsForm, isNonzero, money, namesOf, sdk } from "./client";
+import { type AgreementReview, type Hex, type ReviewFact, type ReviewSection, type TermsForm, isNonzero, money, sdk } from "./client";
 import { explain, labelOf } from "./labels";
 
 const CASES: Record<string, string> = {
@@ -111,7 +112,7 @@ function Decision({ load, sign, label, forms, children }: ReviewProps & { forms:
       })}
       {findings("error").length > 0 && <><p>The errors at the top prevent signing.</p>{again}</>}
       <button type="button" class="primary" disabled={isBusy || isRunning || !review.isApproved || !covers(accepted)} onClick={submit}>{label}</button>
-      {review.awaited.length > 0 && <p class="note">It then waits for {namesOf(review.awaited)}.</p>}
+      {review.awaited.length > 0 && <p class="note">It then waits for {review.awaited.map(({ address }, index) => <span key={address}>{index > 0 && " and "}<Account address={address} /></span>)}.</p>}
     </div>
   );
   return (

@@ -1,7 +1,7 @@
 /** A table of alarms. */
 import { type Alarm, type Selection, pageOf, useCatalog } from "../catalog";
 import { STATES, type Trigger, useTerms } from "../describe/triggers";
-import { count, formatNumber, formatQuantity, propertyName, span } from "../format";
+import { count, decimal, formatNumber, formatQuantity, propertyName, rounded, span } from "../format";
 import { link } from "../router";
 import { Badge, Empty, Panel, QueryView, Time } from "./layout";
 import { Account, Thing } from "./names";
@@ -90,5 +90,8 @@ function Cause({ alarm: { kind, value, late }, terms }: { alarm: Alarm; terms: T
   const limit = `${STATES[terms.comparison]} ${formatQuantity(terms.threshold, terms.exponent, unit)}`;
   const length = kind === "sustained" && !late && terms.minReadings === 0 ? ` for ${span(Number(terms.duration))}` : "";
   if (value === null) return <>{name} {limit}{length}</>;
-  return <>{name} <strong>{formatNumber(value, unit)}</strong>, {limit}{length}</>;
+  // Rounding must not move the value onto its limit or across it.
+  const side = (number: number) => Math.sign(number - Number(decimal(terms.threshold, terms.exponent)));
+  const shown = side(rounded(value)) === side(value) ? rounded(value) : value;
+  return <>{name} <strong>{formatNumber(shown, unit)}</strong>, {limit}{length}</>;
 }

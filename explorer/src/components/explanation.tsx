@@ -29,7 +29,8 @@ const useExplanation = (target: Target, everyMs = 0) => useQuery(`explain ${JSON
 const capitalized = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 const withCode = (text: string) => text.split("`").map((part, index) => (index % 2 === 1 ? <code key={index}>{part}</code> : part));
 
-export function Explanation({ target }: { target: Target }) {
+/** `fixes` replaces the node's advice for a stage, by its name, if the page has a button for it. */
+export function Explanation({ target, fixes = {} }: { target: Target; fixes?: Record<string, string> }) {
   return (
     <Panel title="Diagnosis">
       <QueryView query={useExplanation(target, REFRESH_MS)}>
@@ -40,12 +41,12 @@ export function Explanation({ target }: { target: Target }) {
                 capitalized(stage.name),
                 <>
                   {stage.count === null ? "not known to this node" : `${count(stage.count)} ${stage.counted}`}{" "}
-                  {stage.problem && <><Badge tone="bad">stops here</Badge><p>Reason: {withCode(stage.problem.reason)}</p><p>Fix: {withCode(stage.problem.fix)}</p></>}
+                  {stage.problem && <><Badge tone="bad">stops here</Badge><p>Reason: {withCode(stage.problem.reason)}</p><p>Fix: {fixes[stage.name] ?? withCode(stage.problem.fix)}</p></>}
                 </>,
               ])}
             />
             {warnings.map((warning) => <p key={warning}><Badge tone="wait">warning</Badge> {withCode(capitalized(warning))}</p>)}
-            {notes.map((note) => <p class="note" key={note}>{withCode(capitalized(note))}</p>)}
+            {notes.length > 0 && <details><summary>Notes for the operator</summary>{notes.map((note) => <p class="note" key={note}>{withCode(capitalized(note))}</p>)}</details>}
           </div>
         )}
       </QueryView>

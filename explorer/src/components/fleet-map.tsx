@@ -7,6 +7,8 @@ import { BaseMap, type Viewport } from "./map";
 
 /** The width and height in pixels of a cell whose things share a marker. */
 const CELL_PIXELS = 52;
+/** The most markers of which all have their names. Among more, only those in alarm do. */
+const NAMED_MAX = 8;
 const COMPACT = new Intl.NumberFormat(undefined, { notation: "compact", maximumSignificantDigits: 2 });
 
 /** `onArea` receives the area of a marker whose things cannot be separated by zooming in. */
@@ -37,10 +39,10 @@ function Markers({ selection, view, onArea }: { selection: Selection; view: View
   // Alarms are drawn last, so that nothing covers them.
   const clusters = (value?.clusters ?? []).toSorted((one, other) => Math.sign(one.counts.alarmed) - Math.sign(other.counts.alarmed));
   const open = ({ only, bounds }: Cluster) => (only ? go(link("thing", only.thing)) : view.focus(bounds) || onArea(bounds));
-  return <>{clusters.map((cluster) => <Marker key={JSON.stringify(cluster.bounds)} cluster={cluster} at={view.pixel(cluster.center)} onClick={() => open(cluster)} />)}</>;
+  return <>{clusters.map((cluster) => <Marker key={JSON.stringify(cluster.bounds)} cluster={cluster} isNamed={clusters.length <= NAMED_MAX} at={view.pixel(cluster.center)} onClick={() => open(cluster)} />)}</>;
 }
 
-function Marker({ cluster: { counts, only }, at: [x, y], onClick }: { cluster: Cluster; at: [number, number]; onClick: () => void }) {
+function Marker({ cluster: { counts, only }, isNamed, at: [x, y], onClick }: { cluster: Cluster; isNamed: boolean; at: [number, number]; onClick: () => void }) {
   const name = only ? only.title || only.id : plural(counts.things, "thing");
   const facts = [counts.alarmed > 0 && `${count(counts.alarmed)} in alarm`, counts.offline > 0 && `${count(counts.offline)} offline`, counts.stale > 0 && `${count(counts.stale)} stale`];
   const tone = counts.alarmed === counts.things ? "bad" : counts.online === 0 ? "plain" : "good";
@@ -51,7 +53,7 @@ function Marker({ cluster: { counts, only }, at: [x, y], onClick }: { cluster: C
       <circle r={radius} />
       {!only && <text class="count" dy="0.35em">{COMPACT.format(counts.things)}</text>}
       {!only && tone !== "bad" && counts.alarmed > 0 && <circle class="warning" cx={0.8 * radius} cy={-0.8 * radius} r="5" />}
-      {only && counts.alarmed > 0 && <text class="name" y="-12">{name.slice(0, 24)}</text>}
+      {only && (isNamed || counts.alarmed > 0) && <text class="name" y="-12">{name.slice(0, 24)}</text>}
     </g>
   );
 }

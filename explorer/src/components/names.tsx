@@ -61,9 +61,10 @@ export async function loadThing(id: Hex): Promise<ThingRecord | null> {
 }
 
 /** Returns the display name of a thing or fleet: the title of its description, or its ID. */
-export function titleOf({ id, description }: ThingRecord): string {
+export function titleOf({ id, description, privateFleet }: ThingRecord): string {
   const { title, isFleet } = readDescription(description);
-  return isFleet ? fleetName(title, id) : title.trim() || id;
+  // A private fleet has no description, and its ID only if the user may see it.
+  return isFleet || (privateFleet && id.includes("{{")) ? fleetName(title, id) : title.trim() || id;
 }
 
 export interface FormerThing {

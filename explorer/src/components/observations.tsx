@@ -1,5 +1,5 @@
 /** Components that display observations. */
-import { count, observed, propertyName, observedAt } from "../format";
+import { count, observed, observedBriefly, propertyName, observedAt } from "../format";
 import { link } from "../router";
 import type { ObservationEntry, RetainedHistory } from "../types";
 import { Time } from "./layout";
@@ -65,6 +65,6 @@ export const Subject = ({ entry }: { entry: ObservationEntry }) => (
 
 export const ObservationValue = ({ entry: { observation } }: { entry: ObservationEntry }) => (
   <span class={`observation is-${observation.kind}`}>
-    <span class="property">{propertyName(observation.iri, observation.property)}</span> <strong>{observed(observation)}</strong>
+    <span class="property">{propertyName(observation.iri, observation.property)}</span> <strong title={observed(observation)}>{observedBriefly(observation)}</strong>
   </span>
 );

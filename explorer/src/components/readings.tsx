@@ -1,7 +1,7 @@
 /** Charts of a source's numeric readings, with a time range, the limits of its triggers, and downloads. */
 import { useMemo, useState } from "preact/hooks";
 import { timeFilter } from "../download";
-import { count, dateTime, formatNumber, plural, propertyName, span, timeZone } from "../format";
+import { count, dateTime, formatReading, plural, propertyName, span, timeZone } from "../format";
 import { TRIGGERS_MAX, limitsOf, watchedProperty } from "../limits";
 import { useQuery } from "../live";
 import { useRoute } from "../router";
@@ -137,7 +137,7 @@ function SeriesChart({ source, observation, range, watched, alarm, onZoom }: Ser
         const [first, last] = [points[0], points.at(-1)];
         if (!first || !last) return <>{pruned}<Empty>No readings in this range. The latest one is from {dateTime(Number(timeMs))}.</Empty></>;
         const [min, max] = [Math.min(...points.map((point) => point.min)), Math.max(...points.map((point) => point.max))];
-        const extremes = min === max ? formatNumber(min, unit) : `${formatNumber(min, unit)} to ${formatNumber(max, unit)}`;
+        const extremes = min === max ? formatReading(min, unit) : `${formatReading(min, unit)} to ${formatReading(max, unit)}`;
         const { from = 0, to = Infinity } = timesOf(range);
         const markMs = alarm && alarm.timeMs >= from && alarm.timeMs <= to ? alarm.timeMs : undefined;
         const seconds = Math.round(shaded.reduce((sum, [from, to]) => sum + to - from, 0) / 1000);
@@ -178,7 +178,7 @@ function Table({ series: { points, intervalMs }, unit, name }: { series: Series;
           {rows.map(({ timeMs, value, min, max }, index) => (
             <tr key={index}>
               <td>{dateTime(timeMs - (intervalMs ?? 0) / 2)}</td>
-              {(intervalMs ? [min, Number(value.toPrecision(6)), max] : [value]).map((number, column) => <td key={column} class="number">{formatNumber(number, unit)}</td>)}
+              {(intervalMs ? [min, Number(value.toPrecision(6)), max] : [value]).map((number, column) => <td key={column} class="number">{formatReading(number, unit)}</td>)}
             </tr>
           ))}
         </tbody>

@@ -2,7 +2,7 @@
 import { useRef } from "preact/hooks";
 import { type CatalogThing, type CatalogValue, type Counts, type Selection, type SortKey, type Status, allThings, pageOf, useCatalog } from "../catalog";
 import { saveThings } from "../download";
-import { count, displayed, formatNumber, plural, propertyName } from "../format";
+import { count, displayed, formatNumber, plural, propertyName, rounded } from "../format";
 import { link } from "../router";
 import { useAction } from "./action";
 import { FleetMap } from "./fleet-map";
@@ -113,7 +113,7 @@ function columnsOf(things: CatalogThing[], sort: SortKey): CatalogValue[] {
 /** Returns the number of decimal places that a value needs. */
 function placesOf(value?: CatalogValue): number {
   if (value?.kind !== "number") return 0;
-  const [digits = "", exponent] = Number(value.value).toExponential().split("e");
+  const [digits = "", exponent] = rounded(Number(value.value)).toExponential().split("e");
   return Math.min(20, Math.max(0, (digits.split(".")[1]?.length ?? 0) - Number(exponent)));
 }
 

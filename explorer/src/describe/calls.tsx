@@ -28,6 +28,8 @@ type CallDescriptions = Record<string, (args: Record<string, any>) => ComponentC
 const THINGS_CALLS: CallDescriptions = {
   register: ({ id }) => <>Registers the thing <q>{id}</q></>,
   registerFleet: ({ id }) => <>Registers the fleet <q>{id}</q></>,
+  registerPrivate: () => <>Registers a private device or fleet</>,
+  setMinTrustLevel: ({ thing }) => <>Sets who must vouch for the readings of <Thing id={thing} /></>,
   enroll: ({ fleet, instances }) => <>Enrolls {plural(instances.length, "device")} in <Thing id={fleet} /></>,
   update: ({ thing }) => <>Updates the description of <Thing id={thing} /></>,
   rotateKey: ({ thing }) => <>Rotates the key of <Thing id={thing} /></>,

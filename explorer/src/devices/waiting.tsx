@@ -17,6 +17,12 @@ export function useWaiting(): WaitingDevice[] {
   return Object.values(value?.waiting ?? {});
 }
 
+/** Returns the advice for the diagnosis of a fleet whose waiting devices can be approved in the page. */
+export function useApprovalFix(fleet: ThingRecord): Record<string, string> {
+  const hasWaiting = useWaiting().some((device) => device.fleet === fleet.thing);
+  return hasWaiting && !fleet.private ? { committed: "the fleet’s owner selects “Approve” at the top of this page" } : {};
+}
+
 export function Waiting({ fleet }: { fleet: ThingRecord }) {
   const all = useWaiting().filter((device) => device.fleet === fleet.thing);
   const [replays, setReplays] = useState(true);
@@ -49,7 +55,7 @@ export function Waiting({ fleet }: { fleet: ThingRecord }) {
           <div class="fields"><label class="check"><input type="checkbox" checked={replays} disabled={review.isOpen} onChange={() => setReplays(!replays)} /> Also publish the messages that they have sent so far</label></div>
           {review.view}
         </>
-      ) : !owner && <p class="note">To approve them, act as the owner under “Manage”.</p>}
+      ) : <p class="note">{fleet.private ? <>The owner approves the devices of a private fleet with <code>pervade fleet enroll --waiting</code>.</> : "To approve them, act as the owner under “Manage”."}</p>}
     </Panel>
   );
 }

@@ -2,7 +2,7 @@
  * The asset history view. It lists the observations of one subject from all sources and verifies them in the browser.
  */
 import { useState } from "preact/hooks";
-import { count, dateTime, observed, position, observedAt } from "../format";
+import { count, dateTime, observed, position, observedAt, observedBriefly } from "../format";
 import { uniqueBy, newestObservations } from "../queries";
 import { useQuery, useLive } from "../live";
 import { call } from "../rpc";
@@ -143,7 +143,7 @@ function Group({ group, stepTimeMs }: { group: Group; stepTimeMs: number }) {
   if (group.length <= EXPANDED_VALUES_MAX || !last) return <>{group.map((entry) => <span class="part" key={entry.log?.logIndex}><ObservationValue entry={entry} />{time(entry)}</span>)}</>;
   return (
     <span class="part">
-      <ObservationValue entry={group[0]} />{time(group[0])} … <strong>{observed(last.observation)}</strong>{time(last)} <small>({count(group.length)} values)</small>
+      <ObservationValue entry={group[0]} />{time(group[0])} … <strong title={observed(last.observation)}>{observedBriefly(last.observation)}</strong>{time(last)} <small>({count(group.length)} values)</small>
     </span>
   );
 }

@@ -19,7 +19,7 @@ import { OtherSources, RejectedMessages, UnregisteredThing } from "../components
 import { Track } from "../components/track";
 import { Grants } from "../devices/grants";
 import { Manage } from "../devices/manage";
-import { Waiting } from "../devices/waiting";
+import { Waiting, useApprovalFix } from "../devices/waiting";
 import { Explanation } from "../components/explanation";
 import { link } from "../router";
 import type { Hex, ObservationEntry, ObservationPage, ThingRecord } from "../types";
@@ -38,6 +38,7 @@ export function ThingView({ id }: { id: Hex }) {
 function FleetDetails({ fleet }: { fleet: ThingRecord }) {
   const { value: quota } = useQuery(`quota of ${fleet.thing}`, () => readPrecompile<[number, string]>(THINGS, "enrollmentQuotaOf", [fleet.thing]), true);
   const { error } = useQuery(`access to ${fleet.thing}`, async () => fleet.private && call("pervade_getThings", [{ privateStream: fleet.thing, limit: "0x1" }]));
+  const fixes = useApprovalFix(fleet);
   return (
     <>
       <header class="title">
@@ -55,7 +56,7 @@ function FleetDetails({ fleet }: { fleet: ThingRecord }) {
           <Triggers thing={fleet.thing} />
           <Grants record={fleet} />
           <Requests thing={fleet.thing} />
-          <Explanation target={{ thing: fleet.thing }} />
+          <Explanation target={{ thing: fleet.thing }} fixes={fixes} />
         </div>
         <div>
           <Manage record={fleet} />

@@ -70,6 +70,25 @@ export async function testDevices(site) {
     await done(page);
   });
 
+  await site.step('gives each value of a backlog its own time in the history', async () => {
+    const { coolers: [, , cooler], publish } = site.devices;
+    // A step lists up to three values, and of more only the first and the last.
+    for (const hours of [[9, 8], [7, 6, 5, 4]]) await publish(cooler, hours.map((age) => [age * HOUR_MS, { temp: age }]));
+    let readings;
+    await until('the readings', async () => {
+      ({ observations: readings } = await site.call('pervade_getObservations', { source: cooler, fromBlock: 'earliest', orderBy: 'time' }));
+      return readings.length === 6;
+    });
+    const timeZone = 'Asia/Kolkata';
+    const clock = (index) => new Date(Number(readings[index].observation.timeMs)).toLocaleTimeString(site.browserOptions.locale, { timeZone }).replace(/^0/, '');
+
+    const page = await site.view(`history/${cooler}`, { timezoneId: timeZone });
+    await shows(page, '(4 values)');
+    const steps = (await page.locator('.timeline li').allInnerTexts()).map((step) => step.match(/\d+:\d\d:\d\d|\d(?=\s°C)/g).map((part) => part.replace(/^0/, '')));
+    assert.deepEqual(steps, [[clock(0), '9', '8', clock(1)], [clock(2), '7', '4', clock(5)]]);
+    await done(page);
+  });
+
   await site.step('says which devices may have run a command', async () => {
     const { fleet, coolers } = site.devices;
     await site.world.grant({ thing: fleet }, site.depot, 2);

@@ -1,5 +1,6 @@
 // Tests what an owner does with devices in the explorer. On a founded network, the owner has a wallet and a phone.
 import { toBeHex } from 'ethers';
+import { click, download, fill } from '../agreement.mjs';
 import { SIZES, audit, done, shows, text } from '../pages.mjs';
 import { assert, until } from '../report.mjs';
 import { LOGINS, login } from './founded.mjs';
@@ -91,6 +92,8 @@ async function publishesMessagesFromBeforeAnApproval(site) {
   const page = await view(site, `thing/${fleet}`);
   await shows(page, '1 device waiting for approval');
   await shows(page, 'The gateway keeps their messages');
+  await shows(page, 'Fix: the fleet’s owner selects “Approve”');
+  assert.doesNotMatch(await text(page), /fleet enroll/);
   await page.getByLabel('Also publish').uncheck();
   await button(page, 'Approve urn:owners:crate:1').click();
   await sign(page, 'Sign the approval');
@@ -106,8 +109,43 @@ async function publishesMessagesFromBeforeAnApproval(site) {
   await audit(page, 'waiting');
   await sign(page, 'Sign the approval');
   await shows(page, site.quantity(2.5, '°C'));
+
+  // No agreement bills a replayed reading, so the file must tell it from the next one.
+  site.publish('crates/2', '{"temperature": 3.5}');
+  await visit(page, `thing/${await site.world.things.resolve(site.owner.address, 'urn:owners:crate:2')}`);
+  await shows(page, '2 readings, ');
+  const [header, ...rows] = (await download(page, 'Download CSV')).contents.trim().split('\r\n').map((line) => line.split(','));
+  assert.deepEqual(rows.map((row) => ['value', 'replayed'].map((name) => row[header.indexOf(name)])), [['2.5', 'true'], ['3.5', 'false']]);
   await done(page);
   return fleet;
+}
+
+/// Goes from a tracker's first message, which no bundled model takes whole, to the summary of a shipment.
+async function offersANewTracker(site) {
+  const message = '{"tempF": 41.3, "lat": 52.5, "lon": 13.4, "speedKmh": 50, "door": false}';
+  const page = await view(site, 'add');
+  await addDevice(page, message, { name: 'Van 7', id: 'urn:owners:van', topic: `${site.broker}/van` });
+  await sign(page, 'Register');
+  await page.getByRole('heading', { name: 'Van 7', level: 1 }).waitFor();
+  await shows(page, `${site.broker}/van`);
+  await until('a reading', async () => site.publish('van', message) ?? (await text(page)).includes(site.quantity(5.17, '°C')));
+  await shows(page, site.quantity(13.89, 'm/s'));
+  assert.ok((await page.getByRole('search').boundingBox()).width > 160, 'the search has no room');
+  await done(page);
+
+  const offer = await site.viewAs(site.parties.supplier.signer, 'offer');
+  await click(offer, 'Cold chain');
+  await offer.getByLabel('Customer', { exact: true }).selectOption(site.parties.customer.signer.address.toLowerCase());
+  await fill(offer, { 'Length of a period': '2h' });
+  for (const name of ['1. Delivery', '2. Probe']) {
+    await fill(offer.getByRole('group', { name }), { Device: 'van 7' });
+    await click(offer.getByRole('group', { name }), 'urn:owners:van');
+  }
+  await fill(offer.getByRole('group', { name: 'Origin' }), { 'Latitude (°)': site.number('52.5'), 'Longitude (°)': site.number('13.3') });
+  await click(offer, 'Review the offer');
+  await shows(offer, site.number('a load from 52.5° N 13.3° E to 52.52° N 13.405° E'));
+  assert.doesNotMatch(await offer.locator('.summary-list').innerText(), /late|in the last/);
+  await done(offer);
 }
 
 async function listsAndChangesGrants(site, fleet) {
@@ -207,6 +245,7 @@ export async function testOwners(site) {
   await site.step('publishes the messages from before an approval', async () => {
     fleet = await publishesMessagesFromBeforeAnApproval(site);
   });
+  await site.step('offers a shipment with a tracker that it has added', () => offersANewTracker(site));
   await site.step('lists, changes and revokes all grants', () => listsAndChangesGrants(site, fleet));
   await site.step('marks an alarm that a new mapping has cut off', () => marksAnAlarmThatIsCutOff(site));
   await site.step('replays, corrects and removes a private device without revealing it', () => managesPrivateDevice(site));
