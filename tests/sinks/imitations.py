@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+import functools
 import http.server
 import json
 import socket
@@ -21,8 +22,47 @@ def serve(scope, server):
     return server.server_address[1]
 
 
+class KafkaProxies:
+    """Proxies in front of a mock Kafka cluster, which then gives their addresses as those of its brokers.
+
+    `connect` gets a function that exchanges a request with the broker. It returns the function that answers one client.
+    """
+
+    def __init__(self, scope, kafka, connect, tls=None):
+        self.connect, self.tls = connect, tls
+        addresses = []
+        for broker, address in enumerate(kafka.brokers.split(","), start=1):
+            port = serve(scope, self.proxy(int(address.split(":")[1])))
+            kafka.library.rd_kafka_mock_broker_set_host_port(kafka.cluster, broker, b"127.0.0.1", port)
+            addresses.append(f"127.0.0.1:{port}")
+        kafka.brokers = ",".join(addresses)
+
+    def proxy(self, port):
+        proxies = self
+
+        class Handler(socketserver.BaseRequestHandler):
+            def handle(self):
+                with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)) as broker:
+                    client = proxies.tls.wrap_socket(self.request, server_side=True) if proxies.tls else self.request
+                    with client, client.makefile("rb") as requests, broker.makefile("rb") as responses:
+
+                        def exchange(request):
+                            broker.sendall(with_length(request, 4))
+                            return responses.read(int.from_bytes(responses.read(4), "big"))
+
+                        answer = proxies.connect(exchange)
+                        while size := requests.read(4):
+                            client.sendall(with_length(answer(requests.read(int.from_bytes(size, "big"))), 4))
+
+        return socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler)
+
+
+def with_length(data, width):
+    return len(data).to_bytes(width, "big") + data
+
+
 class Quota:
-    """Proxies in front of a mock Kafka cluster, which add `throttle_ms` to each response to a produce request.
+    """Adds `throttle_ms` to each response of a mock Kafka cluster to a produce request.
 
     As with Kafka (KIP-219), the request has been handled as usual. `produced` has the bytes of those requests.
     If `follower` is such a request, the broker gets it after each one, as if from another producer.
@@ -33,35 +73,15 @@ class Quota:
         self.produced = []
         self.follower = None
         self.produce_key = kafka.PRODUCE.to_bytes(2, "big")
-        addresses = []
-        for broker, address in enumerate(kafka.brokers.split(","), start=1):
-            port = serve(scope, self.proxy(int(address.split(":")[1])))
-            kafka.library.rd_kafka_mock_broker_set_host_port(kafka.cluster, broker, b"127.0.0.1", port)
-            addresses.append(f"127.0.0.1:{port}")
-        kafka.brokers = ",".join(addresses)
+        KafkaProxies(scope, kafka, lambda exchange: functools.partial(self.answer, exchange))
 
-    def proxy(self, port):
-        quota = self
-
-        class Handler(socketserver.StreamRequestHandler):
-            def handle(self):
-                with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)) as broker:
-                    responses = broker.makefile("rb")
-
-                    def exchange(request):
-                        broker.sendall(len(request).to_bytes(4, "big") + request)
-                        return responses.read(int.from_bytes(responses.read(4), "big"))
-
-                    while size := self.rfile.read(4):
-                        request = self.rfile.read(int.from_bytes(size, "big"))
-                        response = exchange(request)
-                        if request.startswith(quota.produce_key):
-                            response = quota.throttle(request, response)
-                            if quota.follower:
-                                exchange(quota.follower)
-                        self.wfile.write(len(response).to_bytes(4, "big") + response)
-
-        return socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler)
+    def answer(self, exchange, request):
+        response = exchange(request)
+        if request.startswith(self.produce_key):
+            response = self.throttle(request, response)
+            if self.follower:
+                exchange(self.follower)
+        return response
 
     def throttle(self, request, response):
         self.produced.append(request)

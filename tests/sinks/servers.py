@@ -118,10 +118,10 @@ class Kafka:
     def start(self):
         self.library.rd_kafka_mock_broker_set_up(self.cluster, -1)
 
-    def consume(self, topic):
+    def consume(self, topic, login=None):
         """Returns a list that fills with the topic's records. The mock keeps only 5 MB per partition."""
         settings = {"group.id": topic, "enable.auto.commit": False, "log_level": 0, "reconnect.backoff.max.ms": 200}
-        consumer = confluent_kafka.Consumer({"bootstrap.servers": self.brokers, "auto.offset.reset": "earliest", **settings})
+        consumer = confluent_kafka.Consumer({"bootstrap.servers": self.brokers, "auto.offset.reset": "earliest", **settings, **(login or {})})
         consumer.assign([confluent_kafka.TopicPartition(topic, index, 0) for index in range(self.PARTITIONS)])
         records, is_done = [], threading.Event()
 

@@ -1,15 +1,18 @@
-"""Tests of sinks and the archiver with poolers, publications, quotas, cloud roles and damaged cursors."""
+"""Tests of sinks and the archiver with poolers, publications, quotas, logins, cloud roles and damaged cursors."""
 
 import copy
 import datetime
+import functools
 import json
 import pathlib
 import shutil
 import signal
+import ssl
 import subprocess
 import unittest
 
 import imitations
+import kafka_login
 import psycopg
 import servers
 from chain import AIR, HUMIDITY, TEMPERATURE, Node, check_exactly_once, reading_of, stored_readings
@@ -117,8 +120,8 @@ class Services(unittest.TestCase):
         self.quota.produced.clear()
         return [self.kafka.create(name), "--cursor", f"{name}.cursor"]
 
-    def consumed(self, topic):
-        records = self.kafka.consume(topic)
+    def consumed(self, topic, kafka=None, login=None):
+        records = (kafka or self.kafka).consume(topic, login)
         until("the records", lambda: len({record.value() for record in records[:]}) == len(self.expected))
         return [reading_of(servers.record_event(record).get_data()) for record in records]
 
@@ -150,6 +153,61 @@ class Services(unittest.TestCase):
         self.kafka.clear_failures()
         self.once(*arguments)
         self.assertEqual(set(self.consumed("failing")), set(self.expected))
+
+    def test_kafka_logs_in_with_each_mechanism_over_tls(self):
+        key = [
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-keyout",
+            "broker.key",
+            "-out",
+            "broker.pem",
+        ]
+        subject = [
+            "-subj",
+            "/CN=broker",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+            "-addext",
+            "basicConstraints=critical,CA:FALSE",
+        ]
+        subprocess.run(
+            ["openssl", "req", "-x509", *key, *subject], cwd=self.scope.path, check=True, capture_output=True
+        )
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.scope.path / "broker.pem", self.scope.path / "broker.key")
+        kafka, logins, password = servers.Kafka(self.scope), [], "a=b, c@d"
+        imitations.KafkaProxies(
+            self.scope, kafka, functools.partial(kafka_login.Connection, "erp", password, logins), tls
+        )
+        for name, text in [("right", password), ("wrong", "other")]:
+            (self.scope.path / name).touch(0o600)
+            (self.scope.path / name).write_text(text + "\n")
+
+        for mechanism in kafka_login.MECHANISMS:
+            topic = mechanism.lower()
+            url = kafka.create(topic).replace("kafka://", "kafkas://erp@") + f"?sasl={topic}"
+            arguments = [url, "--cursor", f"login-{topic}.cursor"]
+            refusal = self.once(*arguments, "--ca", "broker.pem", "--secret", "wrong", succeeds=False)
+            self.assertIn("SaslAuthenticationFailed", refusal)
+            self.assertNotIn(mechanism, logins)
+            self.once(*arguments, "--ca", "broker.pem", "--secret", "right")
+            self.assertIn(mechanism, logins)
+
+            # librdkafka logs in too, which holds the imitation to a widespread client.
+            login = {
+                "security.protocol": "SASL_SSL",
+                "sasl.mechanism": mechanism,
+                "sasl.username": "erp",
+                "sasl.password": password,
+            }
+            login["ssl.ca.location"] = str(self.scope.path / "broker.pem")
+            check_exactly_once(self.expected, self.consumed(topic, kafka, login))
+
+        self.assertIn("certificate", self.once(*arguments, "--secret", "right", succeeds=False))
 
     def test_kafka_compression_can_be_turned_off(self):
         url, *cursor = self.topic("plain")
