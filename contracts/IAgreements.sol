@@ -164,7 +164,7 @@ interface IAgreements {
 
     /// @notice Private readings that the parties may read, and that cannot be erased, while the agreement is in force.
     /// @param device The tag of a device, or zero for the whole stream.
-    /// @param from The start of the shared time, or zero for the agreement's start. The margin is added on each side.
+    /// @param from The start of the shared time, or zero for the agreement's start. The nearest reading on each side is shared too.
     /// @param until The end of the shared time, or zero for the agreement's end.
     struct SharedStream { bytes32 stream; bytes32 device; uint64 from; uint64 until; }
 

@@ -22,6 +22,8 @@ interface ISettlement is IPrecompile {
     function hasPassed(uint64 deadline) external view returns (bool);
     /// @notice Keeps a private device's batches from being erased, and lets the members of some accounts read them. This replaces the hold
     /// with the same id, stream and device. It never fails because of other holds, or because the stream is retired.
+    /// @param id From version 4 on, its upper 32 bits are no part of the ID, but a margin in seconds. The margin is kept from erasure on each
+    /// side of the held time, but of the readings outside that time, the readers get only the nearest. Of a whole fleet, they get the margin.
     /// @param device The tag of a device, or zero for the whole stream.
     /// @param fromTime The start of the held time, in Unix seconds.
     /// @param toTime The first second after the held time. The hold itself lasts until it is released.

@@ -79,6 +79,7 @@ struct Proposal {
 /// @param proposals The pending amendment of each party.
 /// @param highestLimit The highest maxCharge or maxCredit of the versions for which an amendment was proposed.
 /// @param lumpSums The sum of the absolute lump sums of all versions.
+/// @param hasNarrowHolds Whether it shares the nearest readings instead of the margins, as all private offers do from version 4 on.
 struct Agreement {
     uint40 id;
     IAgreements.Phase phase;
@@ -106,6 +107,7 @@ struct Agreement {
     Proposal[2] proposals;
     uint256 highestLimit;
     uint256 lumpSums;
+    bool hasNarrowHolds;
 }
 
 function min(uint256 a, uint256 b) pure returns (uint256) {

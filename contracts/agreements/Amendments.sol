@@ -37,7 +37,7 @@ abstract contract Amendments is Offers {
         Proposal storage proposal = self.proposals[side];
         proposal.offerHash = offerHash;
         proposal.proposedBlock = uint40(block.number);
-        proposal.consents = ~_neededConsents(current, offer);
+        proposal.consents = ~_neededConsents(self, current, offer);
         proposal.difference = difference;
         emit AmendmentProposed(self.id, offerHash, offer);
         _announce(self.id, offer, current.payees.length, current.streams.length);
@@ -273,7 +273,7 @@ abstract contract Amendments is Offers {
     }
 
     /// @dev Returns the consents to what is new in an amendment. An absent arbiter or referee therefore blocks no other change.
-    function _neededConsents(Offer calldata current, Offer calldata offer) private view returns (uint40 needed) {
+    function _neededConsents(Agreement storage self, Offer calldata current, Offer calldata offer) private view returns (uint40 needed) {
         uint64 start = current.timing.boundaries[0];
         uint64 oldEnd = _boundary(current, current.timing.boundaries.length - 1);
         uint64 end = _boundary(offer, offer.timing.boundaries.length - 1);
@@ -281,6 +281,8 @@ abstract contract Amendments is Offers {
         if (end > oldEnd || offer.arbiter != current.arbiter) needed |= uint40(1 << ARBITER);
         // A new arbiter can read the streams. A party that owns one is not asked, because it could then keep a dispute from ending.
         uint40 ownedByParties = _rolesOf(offer, offer.supplier) | _rolesOf(offer, offer.customer);
+        // A narrow hold does not share its margin, so a shorter margin must not make up for a longer time.
+        bool cutsMargin = self.hasNarrowHolds && offer.timing.marginSeconds < current.timing.marginSeconds;
         for (uint256 i = 0; i < offer.streams.length; i++) {
             uint40 bit = uint40(1 << (FIRST_OWNER + i));
             if (i >= current.streams.length || (offer.arbiter != current.arbiter && ownedByParties & bit == 0)) {
@@ -289,7 +291,7 @@ abstract contract Amendments is Offers {
             }
             (uint64 oldFrom, uint64 oldTo) = _sharedSpan(current, i, start, oldEnd);
             (uint64 from, uint64 to) = _sharedSpan(offer, i, start, end);
-            if (from < oldFrom || to > oldTo) needed |= bit;
+            if (from < oldFrom || to > oldTo || cutsMargin) needed |= bit;
         }
     }
 

@@ -25,6 +25,8 @@ abstract contract Offers is Mandates {
     uint256 private constant OFFER_DURATION_MAX = 60 days;
     uint256 private constant TIME_MAX = 2 ** 36 - 1;
     uint256 internal constant AMOUNT_MAX = 2 ** 120 - 1;
+    /// @dev The position of the margin in the `id` of `setHold`.
+    uint256 private constant HOLD_MARGIN_SHIFT = 224;
 
     /// @dev Each party's half of an arbiter's costs, in gas: per dispute, per payee and per reading.
     uint256 private constant DISPUTE_GAS = 500_000;
@@ -78,6 +80,7 @@ abstract contract Offers is Mandates {
         (self.offeredBlock, self.billedUntil) = (uint40(block.number), uint40(offer.timing.boundaries[0]));
         (self.supplier, self.customer, self.expiry) = (offer.supplier, offer.customer, uint40(offer.timing.expiry));
         self.maxPeriods = _periodCount(offer);
+        if (!_isPublic(offer)) self.hasNarrowHolds = true;
         _checkOpenOffer(self, offer);
         emit Offered(id, offer.supplier, offer.customer, offer);
         _involve(id, offer.supplier);
@@ -209,7 +212,7 @@ abstract contract Offers is Mandates {
 
     function _end(Agreement storage self, Offer calldata offer) internal {
         _releaseAll(self, offer);
-        _setHolds(offer, 2 * uint256(self.id), 0, 0, new address[](0));
+        _setHolds(self, offer, 2 * uint256(self.id), 0, 0, new address[](0));
         _setPhase(self, Phase.Ended);
     }
 
@@ -217,20 +220,28 @@ abstract contract Offers is Mandates {
     function _shareWithArbiter(Agreement storage self, Offer calldata offer, bool isShared) internal {
         address[] memory readers = new address[](isShared ? 1 : 0);
         if (isShared) readers[0] = offer.arbiter;
-        _setHolds(offer, 2 * uint256(self.id) + 1, self.billedUntil, _boundary(offer, self.decided + 1), readers);
+        _setHolds(self, offer, 2 * uint256(self.id) + 1, self.billedUntil, _boundary(offer, self.decided + 1), readers);
     }
 
     /// @dev Lets the parties read the periods that both have funded.
     function _shareWithParties(Agreement storage self, Offer calldata offer) internal {
         address[] memory readers = new address[](2);
         (readers[SUPPLIER], readers[CUSTOMER]) = (offer.supplier, offer.customer);
-        _setHolds(offer, 2 * uint256(self.id), offer.timing.boundaries[0], _boundary(offer, _periods(self)), readers);
+        _setHolds(self, offer, 2 * uint256(self.id), offer.timing.boundaries[0], _boundary(offer, _periods(self)), readers);
     }
 
-    function _setHolds(Offer calldata offer, uint256 holdId, uint64 start, uint64 end, address[] memory readers) private {
+    function _setHolds(Agreement storage self, Offer calldata offer, uint256 holdId, uint64 start, uint64 end, address[] memory readers) private {
+        if (self.hasNarrowHolds) holdId |= uint256(offer.timing.marginSeconds) << HOLD_MARGIN_SHIFT;
         for (uint256 i = 0; i < offer.streams.length; i++) {
+            SharedStream calldata shared = offer.streams[i];
             (uint64 from, uint64 to) = _sharedSpan(offer, i, start, end);
-            SETTLEMENT.setHold(holdId, offer.streams[i].stream, offer.streams[i].device, from, to, readers);
+            if (self.hasNarrowHolds) {
+                // The readings outside the funded periods can be those of another tenant.
+                uint64 last = _boundary(offer, _periods(self));
+                from = uint64(Math.max(from, Math.max(offer.timing.boundaries[0], shared.from)));
+                to = uint64(min(to, (shared.until == 0 ? last : min(last, shared.until)) + 1));
+            }
+            SETTLEMENT.setHold(holdId, shared.stream, shared.device, from, to, readers);
         }
     }
 

@@ -62,6 +62,24 @@ def a_tenant_who_moves_out_pays_only_for_its_own_days(world):
     assert (yield from staying.settled()) == 216
 
 
+def two_tenants_divide_what_a_private_meter_has_counted_while_it_was_silent(world):
+    """The meter draws 1 kW, and half as much in its silence from day 4 to day 16. The tenants change on day 10."""
+    readings = rows(-1, 4, watts=1_000) + rows(16, 21, watts=1_000, first_value=1_000_000 - 144_000)
+    private, public = (world.add("meter", readings, is_private) for is_private in [True, False])
+    leaving, control = (Deal(world, supply(meter, START, "10d")) for meter in [private, public])
+    arriving = Deal(world, supply(private, day(10), "10d"), customer=NEXT_TENANT)
+
+    # The bill of a public meter is closed after the waiting time, with an estimate of 1 kW.
+    held = yield from control.reaches("held")
+    assert (Decimal(held["byDefault"]), leaving.details()["periods"][0]["stage"]) == (72, "open")
+    yield day(16)
+    yield from leaving.reaches("held")
+    yield from arriving.reaches("held")
+    # Each has four days at 1 kW, and six at 500 W.
+    for deal in [leaving, arriving]:
+        assert (yield from deal.settled()) == Decimal("50.40")
+
+
 def a_utility_gains_nothing_by_cutting_the_link_of_its_meter(world):
     """The link is cut after a day, in the agreement's only period. A rating of 43 MW needs an override, and changes nothing."""
     healthy = Deal(world, supply(world.add("meter", rows(-1, 31)), START, "30d"))
@@ -341,6 +359,7 @@ def a_correction_shows_the_new_amount_and_is_not_signed_twice_unnoticed(world):
 
 STORIES = [
     a_tenant_who_moves_out_pays_only_for_its_own_days,
+    two_tenants_divide_what_a_private_meter_has_counted_while_it_was_silent,
     a_utility_gains_nothing_by_cutting_the_link_of_its_meter,
     a_silent_meters_next_reading_corrects_the_estimate_in_either_direction,
     an_escrow_pays_for_a_silent_meter_once_it_reports_again,

@@ -5,12 +5,14 @@ use crate::{
     Agreement, Agreements,
     error::Result,
     names::{currency_of, named, say_name},
+    record::{Head, contract, rules_of_draft},
     registry::Registry,
     review::sections,
 };
 use alloy_primitives::Address;
 use jiff::tz::TimeZone;
-use pervade_contracts::agreements::{Offer, SharedStream};
+use pervade_contracts::agreements::{IAgreements, Offer, SharedStream};
+use pervade_history::private::latest_state;
 use pervade_rpc_types::{AgreementReview, Part, ReviewChange, Sentence, sentence};
 use pervade_terms::{offer::Chain, say};
 use std::{collections::BTreeMap, ops::RangeInclusive};
@@ -84,9 +86,25 @@ pub(crate) fn sharing(registry: &Registry<'_>, offer: &Offer, account: Address) 
     )))
 }
 
-/// Returns the Unix seconds for which an offer shares a stream at most, as `_sharedSpan` in `Offers.sol` does.
+/// Returns whether the agreement of an offer or an amendment shares the nearest readings instead of its margins.
+pub(crate) fn has_narrow_holds(engine: &Agreements, offer: &Offer) -> Result<bool> {
+    let id = match offer.amendment.agreement {
+        0 => contract(engine, &IAgreements::idOfCall { offerHash: offer.offer_hash() })?,
+        id => id,
+    };
+    let rules = match id {
+        0 => rules_of_draft(engine)?,
+        id => Head::new(engine)?.rules_at(contract(engine, &IAgreements::agreementOfCall { id })?.offeredBlock)?,
+    };
+    Ok(rules.features.narrow_holds)
+}
+
+/// Returns the Unix seconds for which an offer keeps a stream at most, as `_sharedSpan` in `Offers.sol` does.
 pub(crate) fn shared_time(offer: &Offer, shared: &SharedStream) -> RangeInclusive<u64> {
-    let margin = u64::from(offer.timing.marginSeconds);
+    with_margin(offer, shared, offer.timing.marginSeconds.into())
+}
+
+fn with_margin(offer: &Offer, shared: &SharedStream, margin: u64) -> RangeInclusive<u64> {
     let until = if shared.until == 0 { offer.end() } else { offer.end().min(shared.until) };
     offer.boundary(0).max(shared.from).saturating_sub(margin)..=until + margin
 }
@@ -111,10 +129,15 @@ fn owned(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Vec
         if registry.owner_of(shared.stream)? != Some(account) {
             continue;
         }
-        let time = shared_time(offer, shared);
-        let time = match time.is_empty() {
-            true => "for no time".into(),
-            false => sentence!("from {} to {}", utc(*time.start()), utc(*time.end())),
+        let record = latest_state(&registry.engine.stores).stream(shared.stream)?;
+        let is_whole_fleet = shared.device.is_zero() && record.is_some_and(|it| it.isFleet);
+        let is_narrow = !is_whole_fleet && has_narrow_holds(registry.engine, offer)?;
+        let time = if is_narrow { with_margin(offer, shared, 0) } else { shared_time(offer, shared) };
+        let [from, to] = [*time.start(), *time.end()].map(utc);
+        let time = match (time.is_empty(), is_narrow) {
+            (true, _) => "for no time".into(),
+            (false, true) => sentence!("from {} to {}, with the nearest reading on each side", from, to),
+            (false, false) => sentence!("from {} to {}", from, to),
         };
         all.push((shared_name(registry, shared), time));
     }

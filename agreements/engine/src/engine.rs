@@ -330,6 +330,11 @@ impl Agreements {
         private::visit_values(self, stream, batch, Deadline(Some(deadline)), visit)
     }
 
+    /// Returns whether this node has no reading of a private meter since the end of an agreement's last period.
+    pub fn lacks_final_reading(&self, agreement: &Agreement) -> Result<bool> {
+        private::lacks_final_reading(self, agreement)
+    }
+
     /// Stores the bills of an evaluation durably. An agent does so before it states.
     pub fn store(&self, agreement: &Agreement, evaluation: &Evaluation) -> Result<()> {
         self.put_bills(agreement, evaluation.statement.bills, &evaluation.records)
@@ -429,7 +434,7 @@ fn bill_items(
             has_arrived.store(true, Ordering::Relaxed);
         }
         let bill = billed.evidence.item_bill(evaluator.annex.items[index].payee.into());
-        (bill, (input.unwrap_or_default(), billed.has_all_neighbors(evaluator.terms.rules())))
+        (bill, (input.unwrap_or_default(), billed.has_all_neighbors))
     };
     let (items, (inputs, neighbors)): (Vec<_>, (Vec<Vec<u8>>, Vec<bool>)) =
         evaluator.items(times, carries, keep)?.into_iter().unzip();

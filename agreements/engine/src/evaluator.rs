@@ -10,16 +10,13 @@ use crate::{
 use pervade_billing::{
     Carry, Evidence, ExplainedBill, ItemPeriod, Period, Terms,
     basis::{Basis, BatchRun},
-    sources::{Budget, Channel, PASS_VALUES_MAX, Rejections, Streams, device_of},
+    sources::{Budget, Channel, Neighbors, PASS_VALUES_MAX, Rejections, Streams, device_of},
 };
-use pervade_contracts::{
-    Rules,
-    agreements::{Annex, Item, Offer, Source, item_hash},
-};
+use pervade_contracts::agreements::{Annex, Item, Offer, Source, item_hash};
 use pervade_history::HistoryError;
 use pervade_readings::series::Series;
 use pervade_terms::Delivery;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of private items in the first pass. A month of quarter hours with two counters fits.
 const FIRST_PASS_ITEMS: usize = 128;
@@ -41,6 +38,8 @@ pub(crate) struct Evaluator<'a> {
     pub(crate) omitted: &'a [BatchRun],
     /// Whether to bill without the private batches that the store lacks.
     pub(crate) allows_missing: bool,
+    /// Whether the offer is that of an agreement, whose holds limit what its bills can read.
+    pub(crate) is_agreed: bool,
     pub(crate) deadline: Deadline,
 }
 
@@ -55,26 +54,29 @@ pub(crate) struct Billed {
     pub(crate) missing_batches: usize,
     /// The number of private batches that the arbiter has left out.
     pub(crate) omitted_batches: u64,
+    /// Whether only late readings can still change the bill.
+    pub(crate) has_all_neighbors: bool,
 }
 
 impl From<Evidence> for Billed {
     fn from(evidence: Evidence) -> Self {
         let series =
             evidence.input.series.iter().map(|it| Series { readings: it.clone(), ..Series::default() }).collect();
-        Self { evidence, series, rejected: Vec::new(), missing_batches: 0, omitted_batches: 0 }
-    }
-}
-
-impl Billed {
-    /// Returns whether only late readings can still change the bill.
-    pub(crate) fn has_all_neighbors(&self, rules: &Rules) -> bool {
-        self.series.iter().all(|series| series.neighbors_after >= rules.terms.neighbors_max)
+        Self {
+            evidence,
+            series,
+            rejected: Vec::new(),
+            missing_batches: 0,
+            omitted_batches: 0,
+            has_all_neighbors: false,
+        }
     }
 }
 
 /// The messages of some items.
 struct Pass {
     streams: Streams,
+    neighbors: Neighbors,
     missing_batches: usize,
     /// The number of values that count against [`PASS_VALUES_MAX`].
     values: usize,
@@ -103,6 +105,7 @@ impl<'a> Evaluator<'a> {
             timeline: None,
             omitted: &[],
             allows_missing: true,
+            is_agreed: false,
             deadline: Deadline::of_call(engine),
         })
     }
@@ -116,7 +119,7 @@ impl<'a> Evaluator<'a> {
         terms: &'a Terms,
     ) -> Result<Self> {
         let preview = Self::new(engine, agreement.offer_of(period), annex, terms, !agreement.offer.is_public())?;
-        Ok(Self { block: agreement.block, ..preview })
+        Ok(Self { block: agreement.block, is_agreed: true, ..preview })
     }
 
     /// Returns an evaluator that reads exactly what a statement rests on, or fails.
@@ -184,10 +187,18 @@ impl<'a> Evaluator<'a> {
 
     /// Reads the messages of some items with their carries, or returns `None` if they are too many.
     fn collect(&self, period: Period, items: &[(usize, &Carry)]) -> Result<Option<Pass>> {
-        let mut pass = Pass { streams: BTreeMap::new(), missing_batches: 0, values: 0 };
+        let mut edges = BTreeSet::new();
+        for &(index, carry) in items.iter().filter(|_| self.is_agreed && !self.offer.streams.is_empty()) {
+            edges.extend(
+                ItemPeriod::new(self.offer, self.item_at(index)?, period, carry.clone()).edges(self.terms.rules()),
+            );
+        }
+        let neighbors = private::neighbors(self, &edges)?;
+
+        let mut pass = Pass { streams: BTreeMap::new(), neighbors, missing_batches: 0, values: 0 };
         let budget = Budget::default();
         for &(index, carry) in items {
-            let item = ItemPeriod::new(self.offer, self.item_at(index)?, period, carry.clone());
+            let item = self.prepare(self.item_at(index)?, period, carry.clone(), &pass.neighbors);
             item.request(&mut pass.streams, self.terms.rules());
         }
         for (share, devices) in &mut pass.streams {
@@ -199,17 +210,23 @@ impl<'a> Evaluator<'a> {
         Ok((!budget.is_exceeded()).then_some(Pass { values: budget.values(), ..pass }))
     }
 
+    fn prepare<'b>(&'b self, item: &'b Item, period: Period, carry: Carry, neighbors: &'b Neighbors) -> ItemPeriod<'b> {
+        let item = ItemPeriod::new(self.offer, item, period, carry);
+        if self.is_agreed { item.with_neighbors(neighbors) } else { item }
+    }
+
     fn bill(&self, index: usize, period: Period, carry: Carry, pass: Option<&Pass>) -> Result<Billed> {
         let item = self.item_at(index)?;
         let hash = item_hash(self.annex.item_salt(index), index, item);
-        let item = ItemPeriod::new(self.offer, item, period, carry);
+        let unknown = Neighbors::new();
+        let item = self.prepare(item, period, carry, pass.map_or(&unknown, |pass| &pass.neighbors));
         let streams = pass.map(|pass| &pass.streams);
         self.deadline.check()?;
-        let ExplainedBill { evidence, series, rejected } =
+        let ExplainedBill { evidence, series, rejected, has_all_neighbors } =
             self.deadline.run(self.terms, |terms| item.bill(terms, hash, streams))?;
 
         let missing_batches = pass.map_or(0, |pass| pass.missing_batches);
         let omitted_batches = self.omitted.iter().map(BatchRun::count).fold(0, u64::saturating_add);
-        Ok(Billed { evidence, series, rejected, missing_batches, omitted_batches })
+        Ok(Billed { evidence, series, rejected, missing_batches, omitted_batches, has_all_neighbors })
     }
 }

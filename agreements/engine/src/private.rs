@@ -1,6 +1,6 @@
 //! Reads the messages of private devices from the private store, and checks it against the commitments on chain.
 use crate::{
-    Agreements,
+    Agreement, Agreements,
     error::{AgreementError, Deadline, Result, internal},
     evaluator::Evaluator,
     parallel::in_parallel,
@@ -8,11 +8,11 @@ use crate::{
 use alloy_primitives::B256;
 use pervade_billing::{
     basis::is_omitted,
-    sources::{Budget, Decoded, Devices, span_of},
+    sources::{Budget, Decoded, DeviceEdge, Devices, Neighbors, span_of},
 };
-use pervade_contracts::private::{Period, PrivateStream};
+use pervade_contracts::private::{Edge, Period, PrivateStream, Side};
 use pervade_history::{HistoryError, private::latest_state};
-use pervade_private_access::Mappings;
+use pervade_private_access::{Mappings, NeighborSearch};
 use pervade_private_store::{Access, Commitment, Erasure, MessageFault, Scope, Store, StoredMessage, Tombstone};
 use pervade_readings::series::{Sample, key_id};
 use std::{
@@ -24,17 +24,12 @@ use std::{
 /// The most missing batches that are listed at a time.
 const MISSING_BATCHES_MAX: usize = 65_536;
 
-/// Collects the messages of some devices of a stream on all cores, and returns the number of missing batches.
-pub(crate) fn collect(
-    evaluator: &Evaluator<'_>,
-    stream: B256,
-    devices: &mut Devices,
-    budget: &Budget,
-) -> Result<usize> {
+/// Returns the store and a stream's record, once the store hides all that is erased. An unknown stream has neither.
+fn open<'a>(evaluator: &Evaluator<'a>, stream: B256) -> Result<Option<(&'a Store, PrivateStream)>> {
     let service = evaluator.engine.stores.private.as_deref().ok_or(HistoryError::NotReader)?;
     let store = service.store();
     let progress = service.progress().borrow().clone();
-    let Some(record) = latest_state(&evaluator.engine.stores).stream(stream)? else { return Ok(0) };
+    let Some(record) = latest_state(&evaluator.engine.stores).stream(stream)? else { return Ok(None) };
     if !progress.is_synced {
         return Err(HistoryError::PrivateBehind.into());
     }
@@ -51,7 +46,65 @@ pub(crate) fn collect(
             store.record_tombstone(stream, tombstone.index, &Tombstone::new(tombstone, &holds))?;
         }
     }
+    Ok(Some((store, record)))
+}
 
+/// Finds the neighbors of some edges in the batches that count. [`collect`] then checks that no nearer one is missing.
+pub(crate) fn neighbors(evaluator: &Evaluator<'_>, edges: &BTreeSet<DeviceEdge>) -> Result<Neighbors> {
+    let engine = evaluator.engine;
+    let mut found = Neighbors::new();
+    for &it in edges {
+        evaluator.deadline.check()?;
+        let Some((store, record)) = open(evaluator, it.stream)? else { continue };
+        let scan = StreamScan::new(evaluator, store, it.stream, &record, *it.edge.seconds(None).start())?;
+        if scan.batches.is_empty() {
+            continue;
+        }
+        let mut search = NeighborSearch {
+            batches: scan.batches.start..=scan.batches.end - 1,
+            is_omitted: &|batch| !scan.counts(batch),
+            ..NeighborSearch::new(store, it.stream, engine.spec().signing_domain(), now(engine))
+        };
+        let neighbor = search.find::<AgreementError>(&mut latest_state(&engine.stores), it.device, it.edge)?;
+        found.extend(neighbor.map(|time| (it, time)));
+    }
+    Ok(found)
+}
+
+/// Implements [`Agreements::lacks_final_reading`].
+pub(crate) fn lacks_final_reading(engine: &Agreements, agreement: &Agreement) -> Result<bool> {
+    let offer = &agreement.offer;
+    let time = offer.boundary(agreement.state.periods);
+    let edge = Edge { side: Side::After, time, margin: offer.timing.marginSeconds };
+    let Some(service) = engine.stores.private.as_deref() else { return Ok(false) };
+    if !agreement.rules.features.narrow_holds || !edge.reaches_far() {
+        return Ok(false);
+    }
+
+    let mut state = latest_state(&engine.stores);
+    for shared in offer.streams.iter().filter(|it| it.from < time && (it.until == 0 || it.until >= time)) {
+        let is_whole_fleet = shared.device.is_zero() && state.stream(shared.stream)?.is_none_or(|it| it.isFleet);
+        let mut search =
+            NeighborSearch::new(service.store(), shared.stream, engine.spec().signing_domain(), now(engine));
+        if !is_whole_fleet && search.find::<AgreementError>(&mut state, shared.device, edge)?.is_none() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn now(engine: &Agreements) -> u64 {
+    engine.storage().head().header().timestamp
+}
+
+/// Collects the messages of some devices of a stream on all cores, and returns the number of missing batches.
+pub(crate) fn collect(
+    evaluator: &Evaluator<'_>,
+    stream: B256,
+    devices: &mut Devices,
+    budget: &Budget,
+) -> Result<usize> {
+    let Some((store, record)) = open(evaluator, stream)? else { return Ok(0) };
     let span_ms = span_of(devices);
     let tags = BTreeSet::from_iter(devices.keys().copied());
     let times = span_ms.start() / 1_000..span_ms.end() / 1_000 + 1;

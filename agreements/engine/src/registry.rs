@@ -1,6 +1,7 @@
 //! What drafts and reviews read from the node.
 use crate::{
     Agreements,
+    consent::shared_time,
     error::{AgreementError, Deadline, Result, internal},
     evaluator::Evaluator,
     names::named,
@@ -9,10 +10,10 @@ use crate::{
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_billing::{Carry, Period, Terms, sources::device_of};
 use pervade_contracts::{
-    IGovernance, ISemantics,
+    IGovernance, IPrivateStreams, ISemantics,
     IThings::{KeyType, TrustLevel},
-    addresses::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS},
-    agreements::{Annex, IAgreements, Item, Offer, STREAMS_MAX, Source},
+    addresses::{GOVERNANCE_ADDRESS, SEMANTICS_ADDRESS, THINGS_ADDRESS},
+    agreements::{Annex, IAgreements, Item, Offer, STREAMS_MAX, SharedStream, Source},
     fleet::instance_name,
 };
 use pervade_history::{
@@ -27,7 +28,12 @@ use pervade_private_store::Definition;
 use pervade_readings::series::{Series, Window};
 use pervade_rpc_types::ProvedDevice;
 use pervade_terms::offer::{Chain, Description, Device, MappingDocument, OfferError, Report, empty_item};
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::SystemTime};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    time::SystemTime,
+};
 
 /// The number of a device's newest values that are examined.
 const REPORTS_MAX: usize = 128;
@@ -149,6 +155,23 @@ impl<'a> Registry<'a> {
     /// Returns the owner of a private stream.
     pub(crate) fn owner_of(&self, stream: B256) -> Result<Option<Address>> {
         Ok(self.thing(stream)?.map(|it| it.owner))
+    }
+
+    /// Returns whether the members of both parties read a whole stream for its shared time even without the offer.
+    fn is_granted_to_parties(&self, offer: &Offer, shared: &SharedStream) -> Result<bool> {
+        let head = Head::new(self.engine)?;
+        let stream = shared.stream;
+        let owner = head.call(THINGS_ADDRESS, &IPrivateStreams::privateStreamOfCall { stream })?.member;
+        let time = shared_time(offer, shared);
+        for account in [offer.supplier, offer.customer] {
+            let member = head.call(GOVERNANCE_ADDRESS, &IGovernance::memberOfCall { account })?.memberId;
+            let grant =
+                head.call(THINGS_ADDRESS, &IPrivateStreams::readerOfCall { stream, member, device: B256::ZERO })?;
+            if member != owner && (grant.fromTime > *time.start() || grant.toTime <= *time.end()) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     fn private(&self) -> Option<PrivateView<'a>> {
@@ -322,6 +345,19 @@ impl Chain for Registry<'_> {
 
     fn device(&self, source: &Source) -> Result<Option<Device>, OfferError> {
         Ok(self.device_in(source.thing, device_of(source))?)
+    }
+
+    fn revealed_devices(
+        &self,
+        offer: &Offer,
+        fleet: &SharedStream,
+        billed: &BTreeSet<B256>,
+    ) -> Result<u64, OfferError> {
+        let Some(view) = self.private() else { return Ok(0) };
+        let stored = billed.iter().filter(|tag| view.store().place_of(fleet.stream, **tag).is_some()).count();
+        let others = view.store().statistics(fleet.stream).devices.saturating_sub(stored as u64);
+        let is_known = others == 0 || self.is_granted_to_parties(offer, fleet)?;
+        Ok(if is_known { 0 } else { others })
     }
 
     fn mapping(&self, id: B256) -> Result<Option<Rc<MappingDocument>>, OfferError> {

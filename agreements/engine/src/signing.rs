@@ -2,7 +2,7 @@
 use crate::{
     Agreements,
     actions::{allowance_steps, name_agent, prepared},
-    consent::shared_time,
+    consent::{has_narrow_holds, shared_time},
     error::{Result, invalid, refused},
     mandates::Signer,
     names::currency_of,
@@ -230,6 +230,8 @@ pub(crate) fn needed_consents(registry: &Registry<'_>, offer: &Offer, current: O
     let is_longer = current.is_none_or(|it| offer.end() > it.end());
     let has_new_arbiter = current.is_none_or(|it| it.arbiter != offer.arbiter);
     let has_new_referee = current.is_none_or(|it| it.referee != offer.referee);
+    let cuts_margin = current.is_some_and(|it| offer.timing.marginSeconds < it.timing.marginSeconds)
+        && has_narrow_holds(registry.engine, offer)?;
 
     let mut roles = Vec::new();
     roles.extend((is_longer || has_new_arbiter).then_some((offer.arbiter, ROLE_ARBITER)));
@@ -238,7 +240,7 @@ pub(crate) fn needed_consents(registry: &Registry<'_>, offer: &Offer, current: O
         let Some(owner) = registry.owner_of(shared.stream)? else { continue };
         let new = shared_time(offer, shared);
         let old = current.and_then(|it| Some(shared_time(it, it.streams.get(index)?)));
-        let is_wider = old.is_none_or(|old| new.start() < old.start() || new.end() > old.end());
+        let is_wider = cuts_margin || old.is_none_or(|old| new.start() < old.start() || new.end() > old.end());
         roles.extend((is_wider || (has_new_arbiter && !parties.contains(&owner))).then_some((owner, ROLE_OWNER)));
     }
 

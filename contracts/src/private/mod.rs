@@ -5,6 +5,7 @@
 //!                            └─► tag ──► trie key ──┐          (an instance of a fleet)
 //! salt, message ──► leaf ──► device value ──────────┴──► root
 //! ```
+mod edge;
 mod hold_history;
 pub mod layout;
 mod period;
@@ -13,6 +14,7 @@ mod tests;
 mod trie;
 
 pub use crate::IPrivateStreams::{BatchHeader, PrivateStream, Reporting, SparedDays, Tombstone};
+pub use edge::{Edge, NEIGHBOR_SECONDS_MAX, Side};
 pub use hold_history::{DEVICE_EXCEPTIONS_MAX, HoldHistory};
 pub use period::Period;
 pub use trie::{

@@ -16,12 +16,14 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod mappings;
+mod neighbors;
 mod readers;
 mod replays;
 mod service;
 mod tombstones;
 
 pub use mappings::{Mappings, MessageDates};
+pub use neighbors::{NEIGHBOR_MESSAGES_MAX, NeighborSearch};
 pub use readers::ReaderCache;
 pub use replays::{Predecessors, Replay};
 pub use service::{PrivateProgress, PrivateStreams};

@@ -2,7 +2,7 @@
 //!
 //! A peer often gets a block a moment later than this node, so the first failures of a batch are retried quickly. After
 //! that, the batch has *failed* and only takes part in sweeps, which need no memory per batch.
-use crate::ranges::Ranges;
+use crate::{ranges::Ranges, wire::REQUEST_BATCHES_MAX};
 use pervade_pacing::Backoff;
 use std::{
     collections::BTreeMap,
@@ -56,9 +56,13 @@ impl Backlog {
         self.failed.contains(batch) && !self.queue.contains(batch) && !self.in_flight.contains(batch)
     }
 
-    /// Returns the batches that should be requested now.
-    pub(crate) const fn queue(&self) -> &Ranges {
-        &self.queue
+    /// Returns the candidates for the next request, from one end of the queue.
+    pub(crate) fn candidates(&mut self, now: Instant, is_newest_first: bool) -> Vec<u64> {
+        self.queue_due(now);
+        match is_newest_first {
+            true => self.queue.iter().rev().take(REQUEST_BATCHES_MAX).collect(),
+            false => self.queue.iter().take(REQUEST_BATCHES_MAX).collect(),
+        }
     }
 
     /// Adds a missing batch. If it is already known, its schedule does not change.
@@ -135,7 +139,7 @@ mod tests {
     /// Requests everything that is due, lets it fail, and returns the batches.
     fn fail_due(backlog: &mut Backlog, now: Instant) -> Vec<u64> {
         backlog.queue_due(now);
-        let due: Vec<u64> = backlog.queue().iter().collect();
+        let due: Vec<u64> = backlog.queue.iter().collect();
         due.iter().for_each(|batch| backlog.on_requested(*batch));
         due.iter().for_each(|batch| backlog.on_failure(*batch, now));
         due
@@ -175,7 +179,7 @@ mod tests {
         backlog.add(1);
         (0..=QUICK_RETRIES).for_each(|step| drop(fail_due(&mut backlog, now + step * Duration::from_secs(2))));
         backlog.queue_due(now + 2 * SWEEP);
-        backlog.on_requested(backlog.queue().first().unwrap());
+        backlog.on_requested(backlog.queue.first().unwrap());
         assert!(fail_due(&mut backlog, now + 4 * SWEEP).is_empty());
     }
 }

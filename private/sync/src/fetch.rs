@@ -1,7 +1,7 @@
 //! Fetches batches and definitions from peers, and stores those that match the chain.
 use crate::{
     PrivateError, Result,
-    chain::is_registered,
+    chain::{Head, is_registered},
     service::PrivateService,
     settle::record_tombstones,
     wire::{Request, decode_response},
@@ -11,9 +11,9 @@ use bytes::Bytes;
 use metrics::counter;
 use parking_lot::Mutex;
 use pervade_chainspec::NodeId;
-use pervade_contracts::private::PrivateStream;
+use pervade_contracts::private::{BatchHeader, PrivateStream, Side};
 use pervade_p2p::RequestError;
-use pervade_private_store::{Access, Commitment, Definition, Error, Scope};
+use pervade_private_store::{Access, BATCH_MESSAGES_MAX, Commitment, Definition, Error, SCOPE_DEVICES_MAX, Scope};
 use std::{
     collections::BTreeMap,
     sync::Arc,
@@ -59,6 +59,62 @@ pub(crate) struct Job {
     pub(crate) parts: Vec<Part>,
     /// Whether the owner's [reserve](crate::reserve) has asked for it.
     pub(crate) is_evidence: bool,
+    /// The side whose [zones](crate::neighbors) have asked for it.
+    pub(crate) neighbors: Option<Side>,
+}
+
+impl Job {
+    /// Returns whether the job fetches messages of a device.
+    pub(crate) fn has_device(&self, device: B256) -> bool {
+        match &self.wanted {
+            Wanted::Batches { scope: Scope::Devices(tags), .. } => tags.contains(&device),
+            Wanted::Batches { scope: Scope::Whole, .. } => true,
+            Wanted::Definition(_) => false,
+        }
+    }
+}
+
+/// The batches of one request.
+#[derive(Default)]
+pub(crate) struct Selection {
+    /// The part that all of them lack, unless there are none.
+    pub(crate) scope: Option<Scope>,
+    /// The batches, in ascending order.
+    pub(crate) batches: Vec<BatchHeader>,
+    /// The numbers of the candidates that have turned out to lack nothing.
+    pub(crate) complete: Vec<u64>,
+}
+
+impl Selection {
+    /// Takes the first candidates that lack the same part.
+    pub(crate) fn of(
+        head: &mut Head<'_>,
+        stream: B256,
+        candidates: Vec<u64>,
+        lacking: impl Fn(&BatchHeader) -> Result<Option<Scope>>,
+    ) -> Result<Self> {
+        let mut selection = Self::default();
+        let mut messages = 0;
+        for number in candidates {
+            let batch = head.batch(stream, number)?;
+            let scope = match lacking(&batch)? {
+                Some(Scope::Devices(devices)) => Scope::Devices(devices.into_iter().take(SCOPE_DEVICES_MAX).collect()),
+                Some(Scope::Whole) => Scope::Whole,
+                None => {
+                    selection.complete.push(number);
+                    continue;
+                }
+            };
+            if messages >= BATCH_MESSAGES_MAX as u64 || selection.scope.as_ref().is_some_and(|first| *first != scope) {
+                break;
+            }
+            messages += u64::from(batch.count);
+            selection.batches.push(batch);
+            selection.scope = Some(scope);
+        }
+        selection.batches.sort_unstable_by_key(|batch| batch.number);
+        Ok(selection)
+    }
 }
 
 /// The devices and event times that a reader may have of some batches.

@@ -326,7 +326,8 @@ impl Follower {
         if fetched.job.is_evidence {
             let reserves = &mut self.service.needs.lock().reserves;
             reserves.entry(fetched.job.owner).or_default().on_fetched(fetched, &self.service.store);
-        } else if let Some(stream) = self.streams.get_mut(&fetched.job.stream) {
+        }
+        if let Some(stream) = self.streams.get_mut(&fetched.job.stream) {
             stream.on_fetched(fetched, now);
         }
         match &fetched.stored {

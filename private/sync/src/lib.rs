@@ -31,6 +31,7 @@ mod chain;
 mod erasures;
 mod fetch;
 mod follower;
+mod neighbors;
 mod ranges;
 mod replicas;
 mod reserve;

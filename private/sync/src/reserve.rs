@@ -158,7 +158,7 @@ impl Reserve {
         &mut self,
         context: &mut Context<'_, '_>,
         id: B256,
-        stream: &FollowedStream,
+        stream: &mut FollowedStream,
     ) -> Result<Option<Job>> {
         let Some(billed) = self.next_in_turn().filter(|billed| billed.stream == id) else { return Ok(None) };
         let room = self.searches.get(&billed).map_or(0, |search| self.room(billed, search));
@@ -171,7 +171,10 @@ impl Reserve {
         // A job exceeds the room by at most one batch.
         let batches_max = room / ENCODED_BYTES_MAX as u64;
         let job = stream.next_evidence_job(context, &search.evidence, &mut search.next, batches_max.max(1));
-        let job = job.inspect_err(|_| search.next = None)?;
+        let mut job = job.inspect_err(|_| search.next = None)?;
+        if job.is_none() && search.next.is_none() {
+            job = stream.next_neighbor_job(context)?.map(|job| Job { is_evidence: true, ..job });
+        }
         search.sweeps = search.sweeps.saturating_add(search.next.is_none().into());
         self.running =
             job.is_some().then(|| Running { billed, parties, stream_bytes: context.store.statistics(id).bytes });

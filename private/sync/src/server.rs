@@ -2,15 +2,18 @@
 use crate::{
     Result,
     chain::{Head, access, registered_definition, scope},
+    neighbors::zone,
     service::PrivateService,
     settle::{record_tombstones, settle_staged},
     wire::{LENGTH_BYTES, Request, append_item},
 };
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
-use pervade_contracts::private::{BatchHeader, PrivateStream};
+use pervade_contracts::private::{BatchHeader, PrivateStream, Side};
+use pervade_evm_ext::private::Reader;
 use pervade_p2p::limits::{PRIVATE_RESPONSE_BYTES_MAX, REQUESTS_IN_MAX};
-use pervade_private_store::{BATCH_MESSAGES_MAX, Scope};
+use pervade_private_access::NeighborSearch;
+use pervade_private_store::{BATCH_MESSAGES_MAX, Scope, Store};
 use std::{
     collections::BTreeMap,
     sync::mpsc::{self, TrySendError},
@@ -115,18 +118,27 @@ fn export(
     batches: &[u64],
 ) -> Result<Vec<u8>> {
     let store = &service.store;
-    let readers = head.readers(id)?;
+    let granted = head.readers(id)?;
+    let zones = zones(head, store, (id, stream), (own, members), &granted, requested, batches)?;
+    let own_access = access(stream, &granted, members);
+    let readers = [&granted[..], &zones].concat();
     let access = access(stream, &readers, members);
+    let covers_any = |readers: &[Reader], members: &[u32], batch: &BatchHeader| {
+        let mut scopes = members.iter().filter_map(|member| scope(stream, readers, *member, batch));
+        scopes.any(|allowed| covers(&allowed, requested))
+    };
+    let may_read = |members: &[u32], batch: &BatchHeader| covers_any(&readers, members, batch);
+
     let mut response = Vec::new();
     let mut messages = 0u64;
     for number in batches {
-        let may_read = |members: &[u32], batch: &BatchHeader| {
-            let mut scopes = members.iter().filter_map(|member| scope(stream, &readers, *member, batch));
-            scopes.any(|allowed| covers(&allowed, requested))
-        };
         let mut item = None;
         if let Some(batch) = head.state.batch(id, *number)?.filter(|batch| may_read(members, batch)) {
             item = store.export(id, *number, requested, &access)?;
+            // A party that lacks a neighbor must still be able to show the arbiter the readings of the shared time.
+            if item.is_none() && !zones.is_empty() && covers_any(&granted, members, &batch) {
+                item = store.export(id, *number, requested, &own_access)?;
+            }
             // An owner that has lost a batch takes any part. It asks a reader of single devices for those separately.
             if item.is_none() && members.contains(&stream.member) && may_read(own.as_slice(), &batch) {
                 item = store.export_held(id, *number, requested)?;
@@ -142,6 +154,50 @@ fn export(
         }
     }
     Ok(response)
+}
+
+/// Returns the [zones](crate::neighbors) of `members` that can be in the requested part of some batches.
+fn zones(
+    head: &mut Head<'_>,
+    store: &Store,
+    (id, stream): (B256, &PrivateStream),
+    (own, members): (Option<u32>, &[u32]),
+    readers: &[Reader],
+    requested: &Scope,
+    batches: &[u64],
+) -> Result<Vec<Reader>> {
+    let is_requested = |reader: &&Reader| match requested {
+        Scope::Devices(tags) => reader.device.is_zero() || tags.contains(&reader.device),
+        Scope::Whole => reader.device.is_zero(),
+    };
+    let narrow = Vec::from_iter(readers.iter().filter(|reader| reader.margin > 0).filter(is_requested));
+    if narrow.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut headers = Vec::new();
+    for number in batches {
+        headers.extend(head.state.batch(id, *number)?);
+    }
+
+    let mut search = NeighborSearch::new(store, id, head.spec.signing_domain(), head.time);
+    let mut zones = Vec::new();
+    for reader in narrow.iter().filter(|reader| members.contains(&reader.member)) {
+        // The nearest reading that another tenant's node has is not the nearest one.
+        let includes_reader = |it: &&Reader| {
+            let has_time = it.from_time <= reader.from_time && reader.to_time <= it.to_time;
+            Some(it.member) == own && it.device == reader.device && has_time
+        };
+        if own != Some(stream.member) && !narrow.iter().any(includes_reader) {
+            continue;
+        }
+        for edge in [Side::Before, Side::After].into_iter().filter_map(|side| reader.edge(side)) {
+            let (first, last) = edge.seconds(None).into_inner();
+            if headers.iter().any(|batch| batch.overlaps(first, last + 1)) {
+                zones.push(zone(head, &mut search, reader, edge)?);
+            }
+        }
+    }
+    Ok(zones)
 }
 
 fn covers(allowed: &Scope, requested: &Scope) -> bool {

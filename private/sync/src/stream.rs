@@ -4,7 +4,8 @@ use crate::{
     backlog::Backlog,
     chain::{Head, Members, access, all_end_before, registered_definition, scope},
     erasures::{Erasure, Erasures},
-    fetch::{Fetched, Job, Part, Wanted},
+    fetch::{Fetched, Job, Part, Selection, Wanted},
+    neighbors::Zones,
     ranges::Ranges,
     reserve::Evidence,
     settle::{Eraser, settle_staged},
@@ -12,7 +13,7 @@ use crate::{
 };
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
-use pervade_contracts::private::{BatchHeader, PrivateStream};
+use pervade_contracts::private::{BatchHeader, PrivateStream, Side};
 use pervade_evm_ext::private::Reader;
 use pervade_private_store::{Access, BATCH_MESSAGES_MAX, Commitment, SCOPE_DEVICES_MAX, Scope, Store};
 use std::{
@@ -24,7 +25,7 @@ use std::{
 
 /// The maximum number of batches of one stream that are examined in one step, so that a long history delays no other
 /// work.
-const SCAN_BATCHES_MAX: usize = 1_024;
+pub(crate) const SCAN_BATCHES_MAX: usize = 1_024;
 /// The number of missing batches that are checked for a dispute at once.
 const DISPUTE_CHECKS: usize = 64;
 /// The longest pause between two attempts to fetch a definition. A gateway cannot start without it.
@@ -51,6 +52,8 @@ pub(crate) struct StreamReport {
     pub(crate) awaited: Ranges,
     /// The missing batches that no peer has delivered despite retries.
     pub(crate) failed: Ranges,
+    /// The same for the batches that are needed only to find the nearest reading outside an agreement's time.
+    pub(crate) failed_neighbors: [Ranges; 2],
     /// The time since which the node has been able to fetch.
     pub(crate) since: Instant,
     /// The member that owns the stream.
@@ -79,6 +82,7 @@ pub(crate) struct FollowedStream {
     erasure: Option<Erasure>,
     backlog: Backlog,
     awaited: Ranges,
+    zones: [Zones; 2],
     since: Instant,
     /// The time since which all sources have responded to each fetch that failed, and none has delivered a failed
     /// batch or a part.
@@ -100,7 +104,7 @@ impl FollowedStream {
         retry_interval: Duration,
         now: Instant,
     ) -> Self {
-        Self {
+        let mut stream = Self {
             id,
             member,
             retry_interval,
@@ -112,12 +116,20 @@ impl FollowedStream {
             erasure: None,
             backlog: Backlog::new(retry_interval, now),
             awaited: Ranges::default(),
+            zones: [Side::Before, Side::After].map(|side| Zones::new(id, side, retry_interval, now)),
             since: now,
             answered_since: None,
             definition: None,
             definition_due: Some(now),
             is_newest_next: false,
-        }
+        };
+        stream.update_edges();
+        stream
+    }
+
+    fn update_edges(&mut self) {
+        let grants = Vec::from_iter(self.grants().filter(|_| !self.is_owner()).copied());
+        self.zones.iter_mut().for_each(|zones| zones.on_grants(&grants));
     }
 
     pub(crate) const fn owner(&self) -> u32 {
@@ -144,7 +156,7 @@ impl FollowedStream {
 
     /// Returns whether the last step has left batches to examine.
     pub(crate) fn has_work_left(&self) -> bool {
-        !self.unscanned.is_empty()
+        !self.unscanned.is_empty() || self.zones.iter().any(Zones::has_work_left)
     }
 
     /// Returns whether an erasure is running or waits for its turn.
@@ -154,7 +166,7 @@ impl FollowedStream {
 
     /// Returns whether the node lacks anything.
     pub(crate) fn is_waiting(&self) -> bool {
-        !self.backlog.missing().is_empty() || self.lacks_definition()
+        !self.backlog.missing().is_empty() || self.lacks_definition() || self.zones.iter().any(Zones::is_waiting)
     }
 
     fn lacks_definition(&self) -> bool {
@@ -188,7 +200,9 @@ impl FollowedStream {
         }
         let has_grown = info.batches > self.info.batches;
         if has_grown {
-            self.unscanned.push(self.info.batches + 1..=info.batches);
+            let new = self.info.batches + 1..=info.batches;
+            self.zones.iter_mut().for_each(|zones| zones.on_batches(new.clone()));
+            self.unscanned.push(new);
         }
         self.info = info;
         if self.lacks_definition() && registered_definition(context.store, self.id, &self.info)?.is_some() {
@@ -211,6 +225,7 @@ impl FollowedStream {
             self.member = context.head.party_to_hold(self.id, &readers, context.member)?;
         }
         self.readers = readers;
+        self.update_edges();
         let after: BTreeSet<_> = self.grants().map(key).collect();
         if before != after {
             self.access = access(&self.info, &self.readers, self.member.as_slice());
@@ -254,6 +269,7 @@ impl FollowedStream {
         if self.is_erasing() {
             return Ok(true);
         }
+        self.zones.iter_mut().for_each(Zones::on_erased);
         // Batches that are erased completely are no longer missing.
         let missing = self.backlog.missing();
         self.unscanned.extend(missing.first().zip(missing.last()).map(|(first, last)| first..=last));
@@ -262,11 +278,12 @@ impl FollowedStream {
 
     /// Examines a bounded number of batches, and adds those that are missing to the backlog.
     pub(crate) fn scan(&mut self, context: &mut Context<'_, '_>) -> Result<()> {
+        self.zones.iter_mut().try_for_each(|zones| zones.update(context, &self.info))?;
         let Some(member) = self.member.filter(|_| self.is_readable()) else {
             self.unscanned.clear();
             return Ok(());
         };
-        if !self.has_work_left() {
+        if self.unscanned.is_empty() {
             return Ok(());
         }
         let from_time = self.grants().map(|grant| grant.from_time).min().filter(|_| !self.is_owner()).unwrap_or(0);
@@ -335,38 +352,32 @@ impl FollowedStream {
         if self.lacks_definition() && self.definition_due.take_if(|due| *due <= context.now).is_some() {
             return Ok(Some(self.job(context, Wanted::Definition(self.info.clone()), &[])));
         }
-        self.backlog.queue_due(context.now);
-        let mut first = None::<Scope>;
-        let mut batches = Vec::new();
-        let mut messages = 0;
-        let queue = self.backlog.queue();
-        let numbers: Vec<u64> = match self.is_newest_next {
-            true => queue.iter().rev().take(REQUEST_BATCHES_MAX).collect(),
-            false => queue.iter().take(REQUEST_BATCHES_MAX).collect(),
-        };
-        for number in numbers {
-            let batch = context.head.batch(self.id, number)?;
-            let scope = match self.lacking(context.store, &batch)? {
-                Some(Scope::Devices(devices)) => Scope::Devices(devices.into_iter().take(SCOPE_DEVICES_MAX).collect()),
-                Some(Scope::Whole) => Scope::Whole,
-                None => {
-                    self.forget(number);
-                    continue;
-                }
-            };
-            if messages >= BATCH_MESSAGES_MAX as u64 || first.as_ref().is_some_and(|first| *first != scope) {
-                break;
-            }
-            messages += u64::from(batch.count);
-            batches.push(batch);
-            first.get_or_insert(scope);
-        }
-        let Some(scope) = first else { return Ok(None) };
+        let candidates = self.backlog.candidates(context.now, self.is_newest_next);
+        let lacking = |batch: &BatchHeader| self.lacking(context.store, batch);
+        let Selection { scope, batches, complete } = Selection::of(context.head, self.id, candidates, lacking)?;
+        complete.into_iter().for_each(|number| self.forget(number));
+        let Some(scope) = scope else { return self.next_neighbor_job(context) };
         self.is_newest_next = !self.is_newest_next;
-        batches.sort_unstable_by_key(|batch| batch.number);
         batches.iter().for_each(|batch| self.backlog.on_requested(batch.number));
         let commitments = batches.iter().map(Commitment::from).collect();
         Ok(Some(self.job(context, Wanted::Batches { scope, commitments }, &batches)))
+    }
+
+    /// Returns the next fetch of batches that can have the nearest readings outside the shared times.
+    pub(crate) fn next_neighbor_job(&mut self, context: &mut Context<'_, '_>) -> Result<Option<Job>> {
+        for index in 0..self.zones.len() {
+            let Some((scope, batches)) = self.zones[index].next_batches(context, &self.info)? else { continue };
+            let commitments = batches.iter().map(Commitment::from).collect();
+            let mut job = self.job(context, Wanted::Batches { scope, commitments }, &[]);
+            // An arbiter must be able to get the readings from the party that does not own them.
+            let parties = self.readers.iter().filter(|it| it.margin > 0 && job.has_device(it.device));
+            let members = BTreeSet::from_iter(parties.map(|it| it.member));
+            let nodes = members.into_iter().flat_map(|member| context.members.nodes_of(member));
+            job.reader_nodes = nodes.filter(|node| Some(*node) != context.node).collect();
+            job.neighbors = Some(self.zones[index].side());
+            return Ok(Some(job));
+        }
+        Ok(None)
     }
 
     /// Returns a fetch of the evidence that the next few batches lack. It advances `next`, and clears it after the last.
@@ -446,7 +457,17 @@ impl FollowedStream {
         }
         let owner_nodes = nodes_of(owner).collect();
         let access = self.access.clone();
-        Job { stream: self.id, owner, wanted, access, owner_nodes, reader_nodes, parts, is_evidence: false }
+        Job {
+            stream: self.id,
+            owner,
+            wanted,
+            access,
+            owner_nodes,
+            reader_nodes,
+            parts,
+            is_evidence: false,
+            neighbors: None,
+        }
     }
 
     /// Records the result of a job.
@@ -455,6 +476,16 @@ impl FollowedStream {
             self.definition_due = Some(now + self.retry_interval.min(DEFINITION_PAUSE_MAX));
             return;
         };
+        for zones in &mut self.zones {
+            zones.on_stored(commitments);
+            if fetched.job.neighbors == Some(zones.side()) {
+                zones.on_answered(commitments);
+            }
+        }
+        if fetched.job.is_evidence || fetched.job.neighbors.is_some() {
+            return;
+        }
+
         let is_all = *scope == Scope::Whole && fetched.job.access == self.access;
         // New batches do not count, or they would keep the feeds waiting forever.
         let has_recovered =
@@ -513,6 +544,7 @@ impl FollowedStream {
             missing: self.backlog.missing().clone(),
             awaited: self.awaited.clone(),
             failed: self.backlog.failed().clone(),
+            failed_neighbors: self.zones.each_ref().map(|zones| zones.failed().clone()),
             since: self.since,
             owner: self.info.member,
             complete_block,

@@ -341,7 +341,12 @@ impl PrivateThreads {
             let report = self.service.report();
             let mut head = self.service.head()?;
             let Some(stream) = report.streams.get(&id) else { return Ok(head.state.stream(id)?.is_none()) };
-            let untried = batches.iter().copied().chain(stream.missing.iter()).find(|it| !stream.failed.contains(*it));
+            let has_failed = |batch| {
+                let is_neighbor = !stream.missing.contains(batch);
+                stream.failed.contains(batch)
+                    || (is_neighbor && stream.failed_neighbors.iter().any(|failed| failed.contains(batch)))
+            };
+            let untried = batches.iter().copied().chain(stream.missing.iter()).find(|it| !has_failed(*it));
             let untried = untried.map(|batch| head.batch(id, batch)).transpose()?;
             let has_asked = stream.since.elapsed() >= time && untried.is_none_or(|batch| batch.blockNumber > block);
             let needs = self.service.needs.lock();

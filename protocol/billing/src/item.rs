@@ -1,11 +1,14 @@
 //! Turns the messages of an item's sources into series, and bills them.
 use crate::{
     Carry, Evidence, Input, Limits, Period, Terms,
-    sources::{Channel, PASS_VALUES_MAX, Reach, Rejections, Streams, device_of, required_by, want},
+    sources::{
+        Channel, DeviceEdge, Narrowing, Neighbors, PASS_VALUES_MAX, Reach, Rejections, Streams, device_of, required_by,
+        want,
+    },
 };
 use alloy_primitives::B256;
 use pervade_contracts::agreements::{Item, Offer, Source};
-use pervade_readings::series::{self, Exchange, Segment, Series};
+use pervade_readings::series::{self, Exchange, Segment, Series, Window};
 use pervade_rules::Rules;
 use std::collections::BTreeMap;
 
@@ -14,6 +17,9 @@ pub struct ItemPeriod<'a> {
     offer: &'a Offer,
     item: &'a Item,
     input: Input,
+    /// The agreement's period, which the item's own time can cut.
+    period: Period,
+    neighbors: Option<&'a Neighbors>,
 }
 
 /// The bill of one item, with what explains it.
@@ -24,6 +30,8 @@ pub struct ExplainedBill {
     pub series: Vec<Series>,
     /// The messages of each source that have yielded no readings, by reason.
     pub rejected: Vec<BTreeMap<&'static str, Rejections>>,
+    /// Whether each source has all the readings after the period that count, so that only late ones change the bill.
+    pub has_all_neighbors: bool,
 }
 
 /// A device that serves as a source from some time on.
@@ -37,7 +45,21 @@ struct Service<'a> {
 impl<'a> ItemPeriod<'a> {
     /// Prepares the bill of an item, with the carry of its previous bill.
     pub fn new(offer: &'a Offer, item: &'a Item, period: Period, carry: Carry) -> Self {
-        Self { offer, item, input: Input::new(item, period, carry) }
+        Self { offer, item, input: Input::new(item, period, carry), period, neighbors: None }
+    }
+
+    /// Bills the item of an agreement, which from version 4 on has only the `neighbors` outside its shared time.
+    /// Without this call, it has everything within the margin, as a trial on the owner's node does.
+    #[must_use]
+    pub fn with_neighbors(self, neighbors: &'a Neighbors) -> Self {
+        Self { neighbors: Some(neighbors), ..self }
+    }
+
+    /// Returns the edges whose neighbors the caller is to find for [`Self::with_neighbors`].
+    pub fn edges(self, rules: &Rules) -> Vec<DeviceEdge> {
+        let unknown = Neighbors::new();
+        let item = ItemPeriod { neighbors: Some(&unknown), ..self };
+        item.services(rules).iter().flatten().flat_map(|service| service.reach.edges).flatten().collect()
     }
 
     /// Adds the item's devices and times to those whose messages the caller is to collect.
@@ -57,15 +79,21 @@ impl<'a> ItemPeriod<'a> {
         let rules = terms.rules();
         let readings_max = rules.terms.readings_max;
         let sources = self.services(rules);
-        let Self { offer, item, mut input } = self;
+        let Self { offer, item, mut input, neighbors, .. } = self;
         let window = input.window(offer.timing.marginSeconds.into());
 
         let mut all = Vec::new();
         let mut rejected = Vec::new();
+        let mut has_all_neighbors = true;
         for services in sources {
             if input.readings() > readings_max || terms.is_interrupted() {
                 break;
             }
+            let edges = services.iter().flat_map(|service| service.reach.edges).flatten();
+            let margin = edges.map(|it| it.edge.reach().saturating_add(window.margin)).max().unwrap_or(window.margin);
+            let last_edge = services.last().and_then(|service| service.reach.edges[1]);
+            let is_closed = last_edge.zip(neighbors).is_some_and(|(edge, found)| found.contains_key(&edge));
+
             let mut segments = Vec::new();
             let mut reasons = BTreeMap::new();
             for Service { source, reach, from, exchange } in services {
@@ -75,7 +103,8 @@ impl<'a> ItemPeriod<'a> {
                 let messages = messages.into_iter().flatten().filter(|it| reach.has(it)).cloned().collect();
                 segments.push(Segment { from, required: required_by(source), exchange, messages });
             }
-            let series = series::build(&segments, window, rules);
+            let series = series::build(&segments, Window { margin, ..window }, rules);
+            has_all_neighbors &= is_closed || series.neighbors_after >= rules.terms.neighbors_max;
             input.series.push(series.readings.clone());
             all.push(series);
             rejected.push(reasons);
@@ -89,16 +118,18 @@ impl<'a> ItemPeriod<'a> {
         } else {
             Evidence::new(terms, hash, limits, input)
         };
-        ExplainedBill { evidence, series: all, rejected }
+        ExplainedBill { evidence, series: all, rejected, has_all_neighbors }
     }
 
     /// Returns the original device and the replacements of each source, in the order of time.
     fn services(&self, rules: &Rules) -> Vec<Vec<Service<'a>>> {
-        let Self { offer, item, ref input } = *self;
+        let Self { offer, item, ref input, period, neighbors } = *self;
+        let narrowing =
+            neighbors.filter(|_| rules.features.narrow_holds).map(|neighbors| Narrowing { period, neighbors });
         let window = input.window(offer.timing.marginSeconds.into());
         let service = |source: &'a Source, from: u64, exchange: Option<Exchange>| Service {
             source,
-            reach: Reach::of(offer, source, window).since(from, window.margin),
+            reach: Reach::of(offer, source, window, narrowing).since(from, window.margin),
             from,
             exchange,
         };

@@ -9,6 +9,8 @@ parameters! {
         checked_readings: bool,
         /// The Agreements contract lets an amendment move the end of the last period to a later time.
         longer_last_period: bool,
+        /// Beyond the time of an agreement, its readers and its bills get only the nearest private reading on each side.
+        narrow_holds: bool,
         /// A device may restart its sequence numbers. Only a message with the same number, time and payload is a replay.
         restarted_numbers: bool,
         /// The gateways of an expelled member leave the chain's gateways, and their signatures do not count.

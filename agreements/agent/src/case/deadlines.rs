@@ -35,6 +35,9 @@ pub(super) fn proceed(case: &mut Case<'_>, speaker: Speaker, priority: Priority,
                 let delay = PROCEED_DELAY_SECONDS + lag;
                 has_waited(case, end, delay)? && case.has_come(seen + delay)
             }
+            Stage::Open if period == decided && period + 1 == agreement.state.periods => {
+                has_passed(case, record, lag) && !awaits_final_reading(case, end + lag)?
+            }
             Stage::Open | Stage::Closed | Stage::Held if period <= decided => has_passed(case, record, lag),
             _ => false,
         };
@@ -52,6 +55,18 @@ pub(super) fn proceed(case: &mut Case<'_>, speaker: Speaker, priority: Priority,
         }
     }
     Ok(())
+}
+
+/// Returns whether the last period stays open for a private meter that has been silent since its end.
+///
+/// The next tenant's bill will use the meter's next reading. An estimate in this bill would not add up with that one.
+fn awaits_final_reading(case: &mut Case<'_>, end: u64) -> Result<bool> {
+    let limit = end + u64::from(case.agreement.offer.timing.rulingSeconds);
+    if case.now >= limit || !case.context.agreements.lacks_final_reading(case.agreement)? {
+        return Ok(false);
+    }
+    case.plan.wake_at(limit.min(case.now + POSTPONED_PAUSE_SECONDS_MAX));
+    Ok(true)
 }
 
 /// Like [`Case::has_come`], for `delay` seconds after the response time that follows the end of a period.

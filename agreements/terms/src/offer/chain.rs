@@ -3,7 +3,7 @@ use super::{OfferError, subjects::Subjects};
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_contracts::{
     IThings::{KeyType, TrustLevel},
-    agreements::{Offer, Source},
+    agreements::{Offer, SharedStream, Source},
 };
 use pervade_readings::series::{Series, Window};
 use pervade_semantics::{
@@ -11,7 +11,11 @@ use pervade_semantics::{
     json::{self, DocumentValue},
     limits::DOCUMENT_DEPTH_MAX,
 };
-use std::{collections::BTreeMap, rc::Rc, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::LazyLock,
+};
 
 /// The latest state, as far as the client may read it. Each method returns [`OfferError::Chain`] if a read fails.
 pub trait Chain {
@@ -29,6 +33,10 @@ pub trait Chain {
     fn find(&self, id: &str, fleet: Option<&str>) -> Result<Option<Device>, OfferError>;
     /// Returns the device of a source.
     fn device(&self, source: &Source) -> Result<Option<Device>, OfferError>;
+    /// Returns how many devices besides `billed` an offer would reveal to a party by sharing their whole private fleet.
+    /// Only those count of which the node has messages.
+    fn revealed_devices(&self, offer: &Offer, fleet: &SharedStream, billed: &BTreeSet<B256>)
+    -> Result<u64, OfferError>;
     /// Returns a mapping.
     fn mapping(&self, id: B256) -> Result<Option<Rc<MappingDocument>>, OfferError>;
     /// Returns the latest values of a device, newest first.

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     money::format_decimal,
     offer::{
-        Chain, Device, MappingDocument, OfferError, Report,
+        Chain, Device, FIRST_STREAMS_MAX, MappingDocument, OfferError, Report,
         calendar::DAY,
         gaps::bearing_party,
         properties_of,
@@ -20,6 +20,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, I256};
 use jiff::tz::TimeZone;
+use pervade_billing::sources::device_of;
 use pervade_contracts::{
     IThings::TrustLevel,
     agreements::{Item, Offer, Source},
@@ -160,10 +161,24 @@ fn check_sharing(review: &mut Review<'_>) -> Result<(), OfferError> {
         if sources().any(|it| it.thing == shared.stream && it.device == shared.device) {
             continue;
         }
+        let billed = sources().filter(|it| it.thing == shared.stream).map(device_of).collect();
+        let others = if shared.device.is_zero() { review.chain.revealed_devices(offer, shared, &billed)? } else { 0 };
+        if others > 0 {
+            let message = sentence!(
+                "The offer shares the whole private fleet {}, but does not bill {} of its devices. Make offers with at \
+                 most {} private devices each, or give the billed devices a fleet of their own.",
+                shared.stream,
+                others,
+                FIRST_STREAMS_MAX
+            );
+            review.findings.add("shared-fleet", Risk::Fatal, message);
+            continue;
+        }
+
         let device = sources().find(|it| it.thing == shared.stream).map(|it| review.chain.device(it)).transpose()?;
         let owner = device.flatten().map_or(review.findings.account, |it| it.owner);
         let stream = shared.stream;
-        let what = if shared.device.is_zero() { "all devices" } else { "a device" };
+        let what = if shared.device.is_zero() { "all devices, including future ones," } else { "a device" };
         let end = say::time(offer.end(), &TimeZone::UTC);
         let message = sentence!(
             "The offer lets both parties read {} of the private stream {}, which is more than it bills. Neither \

@@ -61,10 +61,10 @@ impl PrivateChange {
             return Some((stream, Self::Batch(batch)));
         }
         if let Some(ReaderSet { stream, member, device, fromTime: from_time, toTime: to_time }) = decode_log(log) {
-            return Some((stream, Self::Granted(Reader { member, device, from_time, to_time })));
+            return Some((stream, Self::Granted(Reader { member, device, from_time, to_time, margin: 0 })));
         }
         if let Some(HoldSet { stream, member, device, fromTime: from_time, toTime: to_time, .. }) = decode_log(log) {
-            return Some((stream, Self::Granted(Reader { member, device, from_time, to_time })));
+            return Some((stream, Self::Granted(Reader { member, device, from_time, to_time, margin: 0 })));
         }
         decode_log::<AccessEnded>(log).map(|ended| (ended.stream, Self::AccessEnded(ended)))
     }

@@ -91,7 +91,17 @@ mod tests {
         (1..=5).for_each(|batch| failed.insert(batch));
         let missing = failed.clone();
         let awaited = failed.clone();
-        StreamReport { missing, awaited, failed, since, owner: 1, complete_block: 0, missing_seconds: 0 }
+        let failed_neighbors = Default::default();
+        StreamReport {
+            missing,
+            awaited,
+            failed,
+            failed_neighbors,
+            since,
+            owner: 1,
+            complete_block: 0,
+            missing_seconds: 0,
+        }
     }
 
     /// Returns a situation in which batches from the time 100 have just become overdue.

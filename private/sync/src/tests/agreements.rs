@@ -20,6 +20,11 @@ fn agree(network: &Network) {
 
 /// Like [`agree`], but shares any device, or the whole fleet if that is zero.
 fn agree_on(network: &Network, device: B256) {
+    agree_for(network, device, [START, START + 3_600], 60);
+}
+
+/// Like [`agree_on`], for the time between two Unix seconds, and with a margin in seconds.
+pub(super) fn agree_for(network: &Network, device: B256, times: [u64; 2], margin: u32) {
     let supplier = key(OWNER).address();
     let terms = network.deploy_forwarder(OWNER);
     let offer = Offer {
@@ -40,8 +45,8 @@ fn agree_on(network: &Network, device: B256) {
         isConfidential: false,
         timing: Timing {
             expiry: START + 600,
-            boundaries: vec![START, START + 3_600],
-            marginSeconds: 60,
+            boundaries: times.into(),
+            marginSeconds: margin,
             waitingSeconds: 1,
             responseSeconds: 1,
             rulingSeconds: 1,

@@ -4,6 +4,7 @@ mod absences;
 mod agent;
 mod agreements;
 mod enrollment;
+mod neighbors;
 mod network;
 mod pairs;
 mod quota;

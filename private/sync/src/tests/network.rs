@@ -94,6 +94,10 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn new() -> Self {
+        Self::under(ProtocolVersion::LATEST)
+    }
+
+    pub(super) fn under(protocol_version: ProtocolVersion) -> Self {
         let members = [OWNER, READER, AUDITOR, OUTSIDER];
         let member = |id: &u32| MemberConfig {
             nodes: vec![node_id(*id, 0), node_id(*id, 1)],
@@ -103,7 +107,7 @@ impl Network {
         let public_key = key(OWNER).credential().verifying_key().to_encoded_point(true).as_bytes().to_vec().into();
         let validator = ValidatorConfig { account: owner, public_key, power: 1 };
         let params = NetworkParams {
-            protocol_version: ProtocolVersion::LATEST,
+            protocol_version,
             members: members.iter().map(member).collect(),
             funded: members.iter().map(|id| (key(*id).address(), U256::ONE << 100)).collect(),
             precompiles: PrecompileActivations::all_from_genesis(),

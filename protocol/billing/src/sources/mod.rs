@@ -6,8 +6,8 @@ mod public;
 mod reach;
 
 pub use public::{add_receipt, lead_seconds_max};
-pub(crate) use reach::Reach;
-pub use reach::Share;
+pub use reach::{DeviceEdge, Neighbors, Share};
+pub(crate) use reach::{Narrowing, Reach};
 
 use alloy_primitives::B256;
 use pervade_contracts::{

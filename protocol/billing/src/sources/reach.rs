@@ -1,8 +1,12 @@
 //! Decides which readings of a source count: exactly those that both parties and the arbiter can read.
+use crate::Period;
 use alloy_primitives::B256;
-use pervade_contracts::agreements::{Offer, SharedStream, Source};
+use pervade_contracts::{
+    agreements::{Offer, SharedStream, Source},
+    private::{Edge, Side},
+};
 use pervade_readings::series::{Message, Window};
-use std::ops::RangeInclusive;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// A private stream, and the Unix seconds for which an offer shares some of its devices.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -11,6 +15,30 @@ pub struct Share {
     pub stream: B256,
     from: u64,
     until: u64,
+    /// The device of a narrow share. Each has neighbors at other times, so they cannot be collected together.
+    device: Option<B256>,
+}
+
+/// An end of the time for which a private device is shared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DeviceEdge {
+    /// The stream.
+    pub stream: B256,
+    /// The tag of the device, or zero for a single thing.
+    pub device: B256,
+    /// The end.
+    pub edge: Edge,
+}
+
+/// The Unix second at the far end of the neighbor of each edge that has one.
+pub type Neighbors = BTreeMap<DeviceEdge, u64>;
+
+/// What limits the bills of an agreement with narrow holds.
+#[derive(Clone, Copy)]
+pub(crate) struct Narrowing<'a> {
+    /// The agreement's period, before an item has cut it.
+    pub(crate) period: Period,
+    pub(crate) neighbors: &'a Neighbors,
 }
 
 /// The readings of one source that a bill can have.
@@ -20,24 +48,32 @@ pub(crate) struct Reach {
     pub(crate) share: Option<Share>,
     /// The event times in Unix milliseconds. They can be empty.
     pub(crate) span_ms: RangeInclusive<u64>,
+    /// The ends of the shared time that are within the margin.
+    pub(crate) edges: [Option<DeviceEdge>; 2],
 }
 
 impl Reach {
-    /// Returns the part of a window that the offer shares of a source, as `_sharedSpan` in `Offers.sol` does.
+    /// Returns the part of a window that the offer shares of a source, as `_setHolds` in `Offers.sol` does.
     ///
     /// Without its owner's consent, a private device has no readings, even if this node could read them. If the offer
     /// shares both the device and its whole stream, the entry with more of the window counts.
-    pub(crate) fn of(offer: &Offer, source: &Source, window: Window) -> Self {
+    pub(crate) fn of(offer: &Offer, source: &Source, window: Window, narrowing: Option<Narrowing<'_>>) -> Self {
         let covers =
             |it: &&SharedStream| it.stream == source.thing && (it.device.is_zero() || it.device == source.device);
         let reaches = offer.streams.iter().filter(covers).map(|shared| {
             let until = if shared.until == 0 { u64::MAX } else { shared.until };
-            let share = Share { stream: shared.stream, from: shared.from, until };
+            let share = Share { stream: shared.stream, from: shared.from, until, device: None };
             let both = Window { start: window.start.max(shared.from), end: window.end.min(until), ..window };
-            Self { share: Some(share), span_ms: both.span_ms() }
+            let reach = Self { share: Some(share), span_ms: both.span_ms(), edges: [None; 2] };
+            match narrowing {
+                Some(_) if both.start > both.end => Self { span_ms: RangeInclusive::new(1, 0), ..reach },
+                // A whole fleet is shared with its margins.
+                Some(narrowing) if shared.device == source.device => narrowing.reach(offer, share, shared.device, both),
+                _ => reach,
+            }
         });
         let widest = reaches.max_by_key(|it| it.span_ms.end().saturating_sub(*it.span_ms.start()));
-        widest.unwrap_or_else(|| Self { share: None, span_ms: window.span_ms() })
+        widest.unwrap_or_else(|| Self { share: None, span_ms: window.span_ms(), edges: [None; 2] })
     }
 
     /// Returns the reach of a source that another one replaces at a Unix second. Its later messages cannot count, so
@@ -45,14 +81,14 @@ impl Reach {
     pub(crate) fn until(&self, time: u64, margin: u64) -> Self {
         let served = Window { start: 0, end: time, margin }.span_ms();
         let end = *self.span_ms.end().min(served.end());
-        Self { share: self.share, span_ms: *self.span_ms.start()..=end }
+        Self { span_ms: *self.span_ms.start()..=end, ..*self }
     }
 
     /// Returns the reach of a source that takes over at a Unix second. Its earlier messages cannot count either.
     pub(crate) fn since(&self, time: u64, margin: u64) -> Self {
         let served = Window { start: time, end: time, margin }.span_ms();
         let start = *self.span_ms.start().max(served.start());
-        Self { share: self.share, span_ms: start..=*self.span_ms.end() }
+        Self { span_ms: start..=*self.span_ms.end(), ..*self }
     }
 
     /// Returns whether a message counts. The node may have collected others for another item.
@@ -61,6 +97,35 @@ impl Reach {
             [] => self.span_ms.contains(&message.time_ms),
             samples => samples.iter().any(|sample| self.span_ms.contains(&sample.time_ms)),
         }
+    }
+}
+
+impl Narrowing<'_> {
+    /// Returns the reach of a device in a shared window. Beyond the shared time, it ends with the nearest reading.
+    fn reach(self, offer: &Offer, share: Share, device: B256, window: Window) -> Reach {
+        let edge = |side, time| {
+            let edge = Edge { side, time, margin: offer.timing.marginSeconds };
+            DeviceEdge { stream: share.stream, device, edge }
+        };
+        let zone = |it: DeviceEdge| it.edge.seconds(self.neighbors.get(&it).copied());
+        let earliest = window.start.saturating_sub(window.margin);
+        let latest = window.end.saturating_add(window.margin);
+
+        let first = offer.boundary(0).max(share.from);
+        let before = (earliest <= first).then(|| edge(Side::Before, first));
+        let start = before.map_or(earliest, |it| *zone(it).start());
+
+        // No bill knows how many periods are funded, but the next one is, unless this one is the last.
+        let next_end = offer.boundary(u16::try_from(self.period.index.saturating_add(2)).unwrap_or(u16::MAX));
+        let last = share.until.min(if self.period.is_last { self.period.end } else { next_end });
+        let after = (last <= latest).then(|| edge(Side::After, last));
+        let end = match after {
+            Some(it) if self.period.is_last || last == share.until => *zone(it).end(),
+            _ => latest.min(last),
+        };
+
+        let span_ms = Window { start, end, margin: 0 }.span_ms();
+        Reach { share: Some(Share { device: Some(device), ..share }), span_ms, edges: [before, after] }
     }
 }
 
@@ -79,7 +144,8 @@ mod tests {
         let source = Source { thing: STREAM, device: DEVICE, ..Source::abi_decode(&words.abi_encode()).unwrap() };
         let streams = shares.iter().map(|&(device, from, until)| SharedStream { stream: STREAM, device, from, until });
         let offer = Offer { streams: streams.collect(), ..Offer::default() };
-        let Reach { share, span_ms } = Reach::of(&offer, &source, Window { start: 1_000, end: 2_000, margin: 10 });
+        let window = Window { start: 1_000, end: 2_000, margin: 10 };
+        let Reach { share, span_ms, .. } = Reach::of(&offer, &source, window, None);
         (share.is_some() && !span_ms.is_empty()).then(|| [span_ms.start() / 1_000, span_ms.end() / 1_000])
     }
 
@@ -94,7 +160,7 @@ mod tests {
 
     #[test]
     fn a_replaced_source_is_read_only_until_its_replacement_and_the_margin() {
-        let whole = Reach { share: None, span_ms: 990_000..=2_010_999 };
+        let whole = Reach { share: None, span_ms: 990_000..=2_010_999, edges: [None; 2] };
         assert_eq!(whole.until(1_500, 10).span_ms, 990_000..=1_510_999);
         assert_eq!(whole.until(3_000, 10), whole);
         assert!(whole.until(979, 10).span_ms.is_empty());

@@ -33,6 +33,7 @@ pub(crate) const RULES: Rules = Rules {
         owed_firings: false,
         checked_readings: false,
         longer_last_period: false,
+        narrow_holds: false,
         restarted_numbers: false,
         expelled_gateways: false,
         fresh_payloads: false,

@@ -14,6 +14,7 @@ pub(crate) const RULES: Rules = Rules {
         owed_firings: true,
         checked_readings: true,
         longer_last_period: true,
+        narrow_holds: true,
         restarted_numbers: true,
         expelled_gateways: true,
         fresh_payloads: true,

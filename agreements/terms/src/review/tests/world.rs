@@ -8,14 +8,18 @@ use alloy_primitives::{Address, B256, keccak256};
 use pervade_billing::Terms;
 use pervade_contracts::{
     IThings::{KeyType, TrustLevel},
-    agreements::{Offer, Source},
+    agreements::{Offer, SharedStream, Source},
 };
 use pervade_readings::series::{Reading, Series, Window};
 use pervade_rpc_types::{AgreementReview, OfferFile, PartValue};
 use pervade_rules::Rules;
 use pervade_semantics::SemanticModel;
 use serde_json::Value;
-use std::{collections::BTreeMap, fs, rc::Rc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    rc::Rc,
+};
 
 pub(crate) const NOW: u64 = 1_790_000_000;
 
@@ -251,6 +255,10 @@ impl Chain for World {
 
     fn device(&self, source: &Source) -> Result<Option<Device>, OfferError> {
         Ok(Some(self.named(source.thing)))
+    }
+
+    fn revealed_devices(&self, _: &Offer, _: &SharedStream, _: &BTreeSet<B256>) -> Result<u64, OfferError> {
+        Ok(0)
     }
 
     fn mapping(&self, _: B256) -> Result<Option<Rc<MappingDocument>>, OfferError> {

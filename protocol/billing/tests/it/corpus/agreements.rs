@@ -8,7 +8,7 @@ use alloy_primitives::{Address, B256, Bytes, FixedBytes, Keccak256};
 use alloy_sol_types::SolValue;
 use pervade_billing::{
     Carry, ItemPeriod, Period, PeriodBills, Terms,
-    sources::{Budget, Streams, device_of, sources_of},
+    sources::{Budget, DeviceEdge, Neighbors, Streams, device_of, sources_of},
 };
 use pervade_contracts::{
     IThings::{KeyType, TrustLevel},
@@ -62,13 +62,23 @@ pub fn run(case: &Case, rules: &'static Rules, digest: &mut Keccak256) {
     }
 }
 
+/// Returns the time of the nearest value at or beyond an edge, among those that arrive in time for a period's bill.
+fn neighbor(at: DeviceEdge, sent: &BTreeMap<B256, Vec<Delivered>>, period: Period) -> Option<u64> {
+    let messages = &sent[if at.device.is_zero() { &at.stream } else { &at.device }];
+    let arrived = messages.iter().filter(|it| it.arrival <= period.end + WAITING_SECONDS);
+    let times = arrived.flat_map(|it| &it.message.values).map(|(_, sample)| sample.time_ms / 1_000);
+    times.filter(|time| at.edge.seconds(None).contains(time)).min_by_key(|time| time.abs_diff(at.edge.time))
+}
+
 /// Bills each period with the messages that have arrived, and hashes all that nodes state, store and exchange.
 fn settle(terms: &Terms, offer: &Offer, annex: &Annex, sent: &BTreeMap<B256, Vec<Delivered>>, digest: &mut Keccak256) {
     let mut carries = vec![Carry::default(); annex.items.len()];
     for index in 0..offer.period_count() {
         let period = Period::of(offer, index, index + 1 == offer.period_count());
         let items = annex.items.iter().zip(carries).map(|(item, carry)| ItemPeriod::new(offer, item, period, carry));
-        let items = Vec::from_iter(items);
+        let edges = items.clone().flat_map(|item| item.edges(terms.rules()));
+        let neighbors = Neighbors::from_iter(edges.filter_map(|it| Some((it, neighbor(it, sent, period)?))));
+        let items = Vec::from_iter(items.map(|item| item.with_neighbors(&neighbors)));
 
         let mut streams = Streams::new();
         items.iter().for_each(|item| item.request(&mut streams, terms.rules()));

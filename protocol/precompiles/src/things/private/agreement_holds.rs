@@ -27,10 +27,15 @@ use pervade_contracts::{
         layout::{DEVICE_HOLDS, HOLD_BITS, PastHold, narrow, pack, unpack},
     },
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 const DAY_DEVICES: u64 = 20;
 const START_DAYS: u64 = 21;
+/// The position of the margin in the `id` of `setHold`, and in the second word of a hold.
+const MARGIN_SHIFT: usize = 224;
 const _: () = assert!(Rules::LATEST.limits.hold_readers_max <= 8 && Rules::LATEST.limits.members_max < 1 << 16);
 
 /// A device with a hold that starts on some day.
@@ -59,12 +64,27 @@ struct AgreementHold {
     id: U256,
     from_time: u64,
     to_time: u64,
+    /// The seconds at each end that are only kept from erasure, and of which the members read only the nearest reading.
+    margin: u32,
     /// The number of tombstones when the hold got its days. The later ones spare them.
     since: u64,
     members: BTreeSet<u32>,
 }
 
+/// Splits a word into the ID and the margin of a hold.
+fn split_id(word: U256) -> (U256, u32) {
+    (word & !U256::MAX.wrapping_shl(MARGIN_SHIFT), word.wrapping_shr(MARGIN_SHIFT).saturating_to())
+}
+
 impl AgreementHold {
+    /// Returns the Unix seconds of which the members read everything.
+    fn shared(&self) -> Range<u64> {
+        let margin = u64::from(self.margin);
+        // A hold that starts at zero may have had no room for its margin.
+        let start = if self.from_time == 0 { 0 } else { self.from_time.saturating_add(margin) };
+        start..self.to_time.saturating_sub(margin)
+    }
+
     fn first_day(&self) -> u32 {
         day_of(self.from_time)
     }
@@ -88,14 +108,15 @@ impl AgreementHold {
 
     /// Announces the members that lose some of this hold's time when `next` replaces it, or when it is released.
     fn end_access(&self, frame: &mut Frame<'_>, stream: B256, device: B256, next: Option<&Self>) -> Result<()> {
-        let wider = next.filter(|next| next.from_time <= self.from_time && self.to_time <= next.to_time);
+        let shared = self.shared();
+        let wider = next.filter(|next| next.shared().start <= shared.start && shared.end <= next.shared().end);
         let losers = self.members.iter().filter(|member| wider.is_none_or(|next| !next.members.contains(*member)));
         let members = Vec::from_iter(losers.copied());
         if members.is_empty() {
             return Ok(());
         }
         let event =
-            abi::AccessEnded { stream, device, fromTime: self.from_time, toTime: self.to_time, isHold: true, members };
+            abi::AccessEnded { stream, device, fromTime: shared.start, toTime: shared.end, isHold: true, members };
         frame.emit(THINGS_ADDRESS, &event)
     }
 }
@@ -108,13 +129,15 @@ impl Row for AgreementHold {
     fn words(&self) -> [U256; 2] {
         let members = self.members.iter().copied().map(u64::from);
         let mut fields = [self.from_time, self.to_time, self.since].into_iter().chain(members);
-        [pack(HOLD_BITS, std::array::from_fn(|_| fields.next().unwrap_or_default())), self.id]
+        let id = self.id | U256::from(self.margin).wrapping_shl(MARGIN_SHIFT);
+        [pack(HOLD_BITS, std::array::from_fn(|_| fields.next().unwrap_or_default())), id]
     }
 
     fn from_words([fields, id]: [U256; 2]) -> Self {
         let [from_time, to_time, since, members @ ..] = unpack(HOLD_BITS, fields);
         let members = members.into_iter().filter(|member| *member != 0).map(narrow).collect();
-        Self { id, from_time, to_time, since, members }
+        let (id, margin) = split_id(id);
+        Self { id, from_time, to_time, margin, since, members }
     }
 }
 
@@ -258,8 +281,10 @@ impl AgreementHolds {
     pub(super) fn readers(&self, frame: &mut Frame<'_>, devices: &BTreeSet<B256>) -> Result<Vec<Reader>> {
         let mut readers = Vec::new();
         for &device in devices {
-            for AgreementHold { from_time, to_time, members, .. } in self.on_device(frame, device)?.rows(frame)? {
-                readers.extend(members.into_iter().map(|member| Reader { member, device, from_time, to_time }));
+            for hold in self.on_device(frame, device)?.rows(frame)? {
+                let Range { start: from_time, end: to_time } = hold.shared();
+                let reader = |member| Reader { member, device, from_time, to_time, margin: hold.margin };
+                readers.extend(hold.members.iter().copied().map(reader));
             }
         }
         Ok(readers)
@@ -270,7 +295,7 @@ impl AgreementHolds {
 pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> Result<()> {
     check_limit(Limit::HoldReaders, call.readers.len(), frame.rules().limits.hold_readers_max)?;
     let stream = StreamRecord::load(frame, call.stream)?;
-    let id = call.id;
+    let (id, margin) = if frame.rules().features.narrow_holds { split_id(call.id) } else { (call.id, 0) };
     let device = stream.selection(frame, call.device)?;
     let from_time = call.fromTime;
     let to_time = call.toTime.min(TIME_MAX);
@@ -293,13 +318,21 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
     }
 
     let since = stream.counters(frame)?.tombstones;
-    let mut hold = AgreementHold { id, from_time, to_time, since, members: BTreeSet::new() };
+    let from_time = from_time.saturating_sub(margin.into());
+    let to_time = to_time.saturating_add(margin.into()).min(TIME_MAX);
+    let mut hold = AgreementHold { id, from_time, to_time, margin, since, members: BTreeSet::new() };
     for account in call.readers {
         // Only the member's nodes read, so it does not matter who controls a contract or a revoked account.
         hold.members.extend(governance::unexpelled_member(frame, account)?);
     }
     // The owner's member reads everything without being listed.
-    hold.members.remove(&stream.settings(frame)?.member);
+    let settings = stream.settings(frame)?;
+    hold.members.remove(&settings.member);
+    // A reader does not know the devices of a whole fleet, so it could not ask for their nearest readings.
+    if device.is_zero() && settings.is_fleet {
+        hold.margin = 0;
+    }
+    let Range { start: from_time, end: to_time } = hold.shared();
 
     match replaced {
         Some(replaced) => {

@@ -44,6 +44,11 @@ impl Decoder {
         self.mapping.compiled().reads_timestamps()
     }
 
+    /// Returns the IDs of the counters that the mapping reads.
+    pub fn counters(&self) -> impl Iterator<Item = B256> {
+        self.mapping.compiled().properties().filter(|property| property.is_counter).map(|property| property.id)
+    }
+
     /// Decodes the payload of a device's message.
     ///
     /// # Errors

@@ -6,7 +6,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::Limit,
     private::{
-        BatchHeader, PrivateStream,
+        BatchHeader, Edge, PrivateStream, Side,
         layout::{narrow, pack, unpack},
     },
 };
@@ -25,6 +25,8 @@ pub struct Reader {
     pub from_time: u64,
     /// The first second after the span.
     pub to_time: u64,
+    /// The margin of a narrow hold in seconds, which also shares the neighbor of each [edge](Self::edge). Otherwise zero.
+    pub margin: u32,
 }
 
 impl Row for Reader {
@@ -38,11 +40,17 @@ impl Row for Reader {
 
     fn from_words([fields, device]: [U256; 2]) -> Self {
         let [member, from_time, to_time] = unpack(READER_BITS, fields);
-        Self { member: narrow(member), device: device.into(), from_time, to_time }
+        Self { member: narrow(member), device: device.into(), from_time, to_time, margin: 0 }
     }
 }
 
 impl Reader {
+    /// Returns an end of the span, if the member may read its neighbor.
+    pub fn edge(&self, side: Side) -> Option<Edge> {
+        let time = if side == Side::Before { self.from_time } else { self.to_time.saturating_sub(1) };
+        (self.margin > 0).then_some(Edge { side, time, margin: self.margin })
+    }
+
     pub(super) fn covers(&self, times: &Range<u64>) -> bool {
         self.from_time <= times.start && times.end <= self.to_time
     }
@@ -79,7 +87,7 @@ pub(super) fn set_reader(frame: &mut Frame<'_>, call: abi::setReaderCall) -> Res
     governance::check_member(frame, member)?;
     let device = stream.selection(frame, call.device)?;
     let table = stream.reader_table();
-    let reader = Reader { member, device, from_time: fromTime, to_time: toTime };
+    let reader = Reader { member, device, from_time: fromTime, to_time: toTime, margin: 0 };
     if let Some(old) = table.get(frame, reader.key())?.filter(|old| !reader.covers(&(old.from_time..old.to_time))) {
         let event = abi::AccessEnded {
             stream: stream.name,

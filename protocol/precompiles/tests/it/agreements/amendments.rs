@@ -47,7 +47,7 @@ fn an_early_end_cuts_its_period_and_frees_the_later_ones() {
     let mut deal = Deal::new(3).private(SUPPLIER).started();
     let end = START + PERIOD + 5;
     deal.change(|offer| offer.timing.earlyEnd = end);
-    assert_eq!((deal.credits(PARTIES), deal.readers()), ([0, 100], vec![(2, START - 3, end + 4)]));
+    assert_eq!((deal.credits(PARTIES), deal.readers()), ([0, 100], vec![(2, START, end + 1)]));
     deal.agree_at(0, Stage::Open, &[(100, 0)]);
     let too_long = Statement { billedUntil: end + 1, ..deal.bill(1, &[(25, 0)]) };
     fails(deal.state(SUPPLIER, 1, &too_long), &abi::InvalidStatement { fault: abi::StatementFault::BilledUntil });
@@ -63,7 +63,7 @@ fn a_longer_last_period_is_open_again_at_any_undecided_stage() {
         let old_end = deal.end(0);
         deal.change(longer_last_period);
         let end = old_end + 10 * PERIOD;
-        assert_eq!((deal.period(0).stage, deal.readers()), (Stage::Open, vec![(2, START - 3, end + 4)]));
+        assert_eq!((deal.period(0).stage, deal.readers()), (Stage::Open, vec![(2, START, end + 1)]));
 
         // The old end starts no waiting time, and takes no statement.
         assert!(deal.proceed(0).is_err());
@@ -275,7 +275,7 @@ fn an_extension_reopens_the_period_that_was_the_last() {
     deal.run_to(0, Stage::Disputed);
     deal.change(one_more_period);
     assert_eq!((deal.period(0).stage, deal.period(0).closedBlock), (Stage::Open, 0));
-    assert_eq!(deal.readers(), [(2, START - 3, START + 2 * PERIOD + 4)]);
+    assert_eq!(deal.readers(), [(2, START, START + 2 * PERIOD + 1)]);
 }
 
 #[test]
@@ -294,7 +294,7 @@ fn the_parties_cannot_read_another_private_device_without_its_owner() {
     deal.approve(REFEREE, &offer).unwrap();
     assert_eq!((deal.awaited(&offer), deal.agreement().version, deal.readers().len()), (vec![OPERATOR], 0, 2));
     deal.approve(OPERATOR, &offer).unwrap();
-    let spans = |member| [(member, START - 3, swap + 4), (member, swap - 3, START + PERIOD + 4)];
+    let spans = |member| [(member, START, swap + 1), (member, swap, START + PERIOD + 1)];
     assert_eq!(deal.readers(), [spans(1), spans(2)].concat());
     deal.agree_at(0, Stage::Open, &[(1, 0)]);
     assert!(deal.readers().is_empty());
@@ -306,12 +306,13 @@ fn an_amendment_waits_only_for_those_of_whom_it_asks_more() {
     deal.set_policy(OPERATOR, &PARTIES, ROLE_OWNER);
     let mut deal = deal.started();
     [ARBITER, REFEREE, OPERATOR].into_iter().for_each(|account| deal.set_policy(account, &PARTIES, 0));
-    let cases: [(fn(&mut Offer), &[Address]); 8] = [
+    let cases: [(fn(&mut Offer), &[Address]); 9] = [
         (|it| new_items(it, START), &[]),
         (|it| it.timing.earlyEnd = START + 1, &[]),
         (one_more_period, &[ARBITER, REFEREE, OPERATOR]),
         (longer_last_period, &[ARBITER, REFEREE, OPERATOR]),
         (|it| it.timing.marginSeconds += 1, &[OPERATOR]),
+        (|it| it.timing.marginSeconds -= 1, &[OPERATOR]),
         (|it| it.streams[0].from -= 1, &[OPERATOR]),
         (|it| it.arbiter = GATEWAY, &[GATEWAY, OPERATOR]),
         (|it| it.referee = GATEWAY, &[GATEWAY]),

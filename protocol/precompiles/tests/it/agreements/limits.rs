@@ -14,7 +14,7 @@ fn slots(deal: &Deal) -> usize {
 }
 
 #[test]
-fn a_shipment_takes_little_gas_and_leaves_seven_slots() {
+fn a_shipment_takes_little_gas_and_leaves_seven_slots_or_eight() {
     for mut deal in [Deal::new(1), Deal::new(1).private(SUPPLIER)] {
         // The first shipment also creates counters that all of them share.
         let mut before = 0;
@@ -26,8 +26,8 @@ fn a_shipment_takes_little_gas_and_leaves_seven_slots() {
         }
         println!("{} gas with {} private streams", deal.gas, deal.offer.streams.len());
         assert!(deal.gas < 1_300_000);
-        // The agreement has four, the period two, and the customer's signature one.
-        assert_eq!(slots(&deal) - before, 7);
+        // The agreement has four, the period two, and the customer's signature one. Narrow holds add a flag.
+        assert_eq!(slots(&deal) - before, 7 + deal.offer.streams.len());
     }
 }
 

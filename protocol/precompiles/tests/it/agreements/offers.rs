@@ -140,7 +140,7 @@ fn the_member_of_a_contract_reads_even_after_revoking_it() {
     deal.propose(1).unwrap();
     let accept = abi::acceptCall { offer: deal.offer.clone(), periods: 3, reviewed: Default::default() };
     deal.harness.send(CUSTOMER, wallet, deal.offer.funding(wallet, 0, 3).value, &accept).unwrap();
-    let customer = |periods| (2, START - 3, START + periods * PERIOD + 4);
+    let customer = |periods| (2, START, START + periods * PERIOD + 1);
     assert_eq!(deal.readers(), [customer(3)]);
 
     members::send(&mut deal.harness, CUSTOMER, &IGovernance::revokeAccountCall { account: wallet }).unwrap();
@@ -213,8 +213,14 @@ fn a_notice_keeps_the_running_period() {
 
 #[test]
 fn reading_rights_follow_the_funded_periods_and_the_dispute() {
-    let mut deal = Deal::new(4).private(SUPPLIER);
-    let customer = |periods| (2, START - 3, START + periods * PERIOD + 4);
+    // Version 3 also shares the offer's margin of 3 seconds outside the agreement's time.
+    check_reading_rights(pervade_contracts::Rules::V3, 3);
+    check_reading_rights(pervade_contracts::Rules::LATEST, 0);
+}
+
+fn check_reading_rights(rules: &pervade_contracts::Rules, outside: u64) {
+    let mut deal = Deal::under(rules, 4).private(SUPPLIER);
+    let customer = |periods| (2, START - outside, START + periods * PERIOD + 1 + outside);
     deal.propose(1).unwrap();
     deal.accept(CUSTOMER, 3).unwrap();
     assert_eq!(deal.readers(), [customer(3)]);

@@ -165,10 +165,14 @@ impl Market {
     /// Like [`Self::offer`], and puts the agreement in force.
     pub(super) async fn agree(&self, path: usize, devices: &[u32], change: impl FnOnce(&mut Offer)) -> u64 {
         let id = self.offer(path, devices, change).await;
+        self.start(id).await;
+        id
+    }
+
+    async fn start(&self, id: u64) {
         self.accept(id).await;
         self.send(&arbiter_key(), &IAgreements::consentCall { offer: self.offer_of(id), reviewed: Default::default() })
             .await;
-        id
     }
 
     pub(super) async fn pay(&self, key: &PrivateKeySigner, value: U256, call: &impl SolCall) {
@@ -235,7 +239,7 @@ impl Market {
     async fn sign(&self, key: &PrivateKeySigner, transactions: &[PreparedTransaction]) {
         assert!(!transactions.is_empty());
         for it in transactions {
-            self.fixture.transact(key, TxKind::Call(it.to.unwrap()), it.value, it.data.to_vec()).await;
+            self.fixture.transact(key, it.to.into(), it.value, it.data.to_vec()).await;
         }
     }
 
@@ -250,6 +254,14 @@ impl Market {
         assert!(review.is_approved, "{:#?}", review.findings);
         self.sign(key, &review.transactions).await;
         review
+    }
+
+    /// Lets the supplier propose an offer file, puts the agreement in force, and returns its ID.
+    pub(super) async fn agree_to_file(&self, offer: Value) -> u64 {
+        self.approve(&signer(), "pervade_draftAgreement", json!({"offer": offer})).await;
+        let id = self.fixture.node.rpc.agreements.view(&IAgreements::agreementCountCall {}).unwrap();
+        self.start(id).await;
+        id
     }
 
     /// Lets a party propose an amendment file, and returns its review.

@@ -8,6 +8,7 @@ mod proofs;
 mod scale;
 mod steps;
 mod tables;
+mod tenants;
 mod versions;
 
 use super::*;
@@ -51,6 +52,22 @@ async fn both_paths_bill_the_same_and_late_readings_change_no_decided_bill() {
             json!(["settled", "0.03", 2])
         );
         assert_eq!(market.amounts(id), (21 + 7 + 3 + 8, 0));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_readings_after_a_restart_are_billed_and_the_restart_counts_as_a_gap() {
+    let released: fn(&mut NetworkParams) = |network| network.protocol_version = ProtocolVersion::V3;
+    // Version 3 rejects a public device's repeated numbers as replays.
+    for (change, public) in [(released, (1 + 2, 0)), (|_| (), (1 + 2 + 1, 100))] {
+        let mut market = Market::on_network(FUTURE, change).await;
+        let ids = [market.agree(PUBLIC, &[SIGNING], |_| ()).await, market.agree(PRIVATE, &[SIGNING], |_| ()).await];
+        market.wait_until(61);
+        // A message's number is its value.
+        for (step, value) in (1..).zip([0, 1, 2, 0, 1]) {
+            market.fixture.deliver(&[Report::valid(SIGNING, value, [(FUTURE + 600 * step) * 1_000; 2])]).await;
+        }
+        assert_eq!(ids.map(|id| market.amounts(id)), [public, (1 + 2 + 1, 100)]);
     }
 }
 

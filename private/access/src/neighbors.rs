@@ -1,0 +1,113 @@
+//! Finds the nearest reading beyond an end of the time that an agreement shares.
+//!
+//! A server, a reader and a bill all use this search on their own store. A store that lacks the nearest reading finds a
+//! more distant one or none. Its node then misses the batches in between, and so comes to the owner's result.
+use crate::Mappings;
+use alloy_primitives::B256;
+use pervade_contracts::{
+    SigningDomain,
+    private::{Edge, Side},
+};
+use pervade_evm_ext::private::PrivateState;
+use pervade_private_store::{Cursor, DeviceQuery, Order, Span, Store, StoredMessage};
+use pervade_storage::{StateView, StorageError};
+use std::ops::RangeInclusive;
+
+/// The most messages that are shared beyond an edge, if none of them has a reading that can be its neighbor.
+pub const NEIGHBOR_MESSAGES_MAX: usize = 16;
+
+/// A search for neighbors in one stream.
+pub struct NeighborSearch<'a> {
+    /// The node's store.
+    pub store: &'a Store,
+    /// The stream.
+    pub stream: B256,
+    /// The chain's signing domain.
+    pub domain: SigningDomain,
+    /// The time of the latest block, in Unix seconds.
+    pub now: u64,
+    /// The batches to search.
+    pub batches: RangeInclusive<u64>,
+    /// Returns whether one of those batches does not count.
+    pub is_omitted: &'a dyn Fn(u64) -> bool,
+    /// The mappings that the search has loaded.
+    pub mappings: Mappings,
+}
+
+impl<'a> NeighborSearch<'a> {
+    /// Prepares a search in all batches.
+    pub fn new(store: &'a Store, stream: B256, domain: SigningDomain, now: u64) -> Self {
+        Self {
+            store,
+            stream,
+            domain,
+            now,
+            batches: 0..=u64::MAX,
+            is_omitted: &|_| false,
+            mappings: Mappings::default(),
+        }
+    }
+
+    /// Returns the Unix second at the far end of an edge's neighbor, if the device has one. Zero is a single thing.
+    ///
+    /// # Errors
+    /// Returns an error if the state or the store cannot be read.
+    pub fn find<E: From<StorageError> + From<pervade_private_store::Error>>(
+        &mut self,
+        state: &mut PrivateState<'_, StateView>,
+        device: B256,
+        edge: Edge,
+    ) -> Result<Option<u64>, E> {
+        // Until the shared time starts, each new reading would be the nearest in turn.
+        if edge.side == Side::Before && self.now < edge.time {
+            return Ok(Some(edge.time));
+        }
+
+        let mut query = self.query(if device.is_zero() { self.stream } else { device }, edge);
+        let mut walked = Span::at(edge.time.saturating_mul(1_000));
+        let mut count = 0;
+        while let Some(stored) = self.store.device_messages(self.stream, &query)?.messages.pop() {
+            query.after = Some(stored.cursor());
+            if (self.is_omitted)(stored.position.batch) {
+                continue;
+            }
+            walked = walked.join(stored.span);
+            count += 1;
+            if count == NEIGHBOR_MESSAGES_MAX || self.has_reading(state, &stored)? {
+                let far_ms = if edge.side == Side::Before { walked.first_ms } else { walked.last_ms };
+                return Ok(Some(far_ms / 1_000));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a query for the nearest message that has no time inside the edge, apart from the edge's own second.
+    fn query(&self, device: B256, edge: Edge) -> DeviceQuery {
+        let (first, last) = edge.seconds(None).into_inner();
+        let first_ms = first.saturating_mul(1_000);
+        let last_ms = last.saturating_mul(1_000).saturating_add(999);
+        let (order, after) = match edge.side {
+            Side::Before => {
+                (Order::NewestFirst, Cursor { span: Span::at(last_ms.saturating_add(1)), batch: 0, index: 0 })
+            }
+            Side::After => {
+                let span = Span::at(first_ms.saturating_sub(1));
+                (Order::OldestFirst, Cursor { span, batch: u64::MAX, index: u8::MAX })
+            }
+        };
+        let batches = self.batches.clone();
+        DeviceQuery { device, times_ms: first_ms..=last_ms, batches, order, after: Some(after), limit: 1 }
+    }
+
+    /// Returns whether a message can be a neighbor. A meter's must have a counter, and not only a status.
+    fn has_reading(
+        &mut self,
+        state: &mut PrivateState<'_, StateView>,
+        stored: &StoredMessage,
+    ) -> Result<bool, StorageError> {
+        let Ok(readings) = self.mappings.read(state, self.domain, stored)? else { return Ok(false) };
+        let decoder = self.mappings.load(state, stored.message.mapping)?;
+        let counters = Vec::from_iter(decoder.into_iter().flat_map(|it| it.counters()));
+        Ok(readings.observations.iter().any(|it| counters.is_empty() || counters.contains(&it.property)))
+    }
+}
