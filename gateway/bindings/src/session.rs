@@ -47,7 +47,8 @@ impl BrokerSession {
         self.has_same_name(other) || (has_same_client_id && self.has_same_broker(other))
     }
 
-    fn has_same_name(&self, other: &Self) -> bool {
+    /// Returns whether both are the same session if their brokers are the same, which can have several names.
+    pub fn has_same_name(&self, other: &Self) -> bool {
         let is_same_place = match self.kind {
             SessionKind::OwnQueue => self.virtual_host() == other.virtual_host(),
             SessionKind::Topic | SessionKind::Filter | SessionKind::NamedQueue => self.target.path == other.target.path,

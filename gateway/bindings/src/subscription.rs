@@ -55,8 +55,11 @@ pub struct Resumption {
     pub known_endpoint: Option<u64>,
     /// The [data topics](crate::is_sparkplug_data) of the Sparkplug edge nodes and devices that were online.
     pub known_devices: Vec<String>,
-    /// Whether the backlog of an MQTT session must not be delivered. The session is then replaced with a new one.
+    /// Whether the backlog of a session must not be delivered. An MQTT session is then replaced, and a queue emptied.
     pub is_stale: bool,
+    /// The [`ConnectionId::endpoint`] of the last message, even if the session is stale. A stale queue that the form names
+    /// is emptied only if that is another one, because its messages cannot be copies otherwise.
+    pub last_endpoint: Option<u64>,
     /// Whether to deliver only the backlog of a session or queue, and then to delete it if it is the gateway's own.
     pub is_final: bool,
 }
@@ -68,6 +71,8 @@ struct Flags {
     is_established: AtomicBool,
     /// Whether a stale session has been replaced.
     is_renewed: AtomicBool,
+    /// Whether any connection has found no session or queue at the broker.
+    has_started_anew: AtomicBool,
 }
 
 /// A message that a device published.
@@ -182,6 +187,11 @@ impl Subscription {
         self.flags.is_established.load(Ordering::Relaxed)
     }
 
+    /// Returns whether any connection has found no session or queue at the broker.
+    pub fn has_started_anew(&self) -> bool {
+        self.flags.has_started_anew.load(Ordering::Relaxed)
+    }
+
     /// Returns whether the broker has deleted the session that was [stale](Resumption::is_stale).
     pub fn is_renewed(&self) -> bool {
         self.flags.is_renewed.load(Ordering::Relaxed)
@@ -232,7 +242,7 @@ impl Subscription {
         R: Future<Output = (SubscriptionSink, Result<(), Failure>)> + Send + 'static,
     {
         let (sender, messages) = mpsc::channel(limits::UNSETTLED_MAX);
-        let Resumption { position, known_endpoint, known_devices, is_stale, is_final } = resumption;
+        let Resumption { position, known_endpoint, known_devices, is_stale, last_endpoint, is_final } = resumption;
         let flags = Arc::<Flags>::default();
         let shared = flags.clone();
         let task = tokio::spawn(async move {
@@ -240,6 +250,7 @@ impl Subscription {
                 messages: sender,
                 flags: shared,
                 is_stale,
+                last_endpoint,
                 is_final,
                 connection: ConnectionId::default(),
                 position,
@@ -298,6 +309,8 @@ pub(crate) struct SubscriptionSink {
     flags: Arc<Flags>,
     /// See [`Resumption::is_stale`].
     is_stale: bool,
+    /// See [`Resumption::last_endpoint`].
+    pub(crate) last_endpoint: Option<u64>,
     /// See [`Resumption::is_final`].
     pub(crate) is_final: bool,
     /// The identity of the current connection.
@@ -328,6 +341,12 @@ impl SubscriptionSink {
     /// Returns whether the session has to be deleted before it is used.
     pub(crate) fn needs_renewal(&self) -> bool {
         self.is_stale && !self.flags.is_renewed.load(Ordering::Relaxed)
+    }
+
+    /// Records whether the broker has had the session or queue of the current connection.
+    pub(crate) fn set_resumed(&mut self, is_resumed: bool) {
+        self.connection.is_resumed = is_resumed;
+        self.flags.has_started_anew.fetch_or(!is_resumed, Ordering::Relaxed);
     }
 
     pub(crate) fn set_renewed(&self) {

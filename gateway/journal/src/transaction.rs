@@ -478,6 +478,11 @@ impl<'a> Transaction<'a> {
         sessions.iter().try_for_each(|session| self.put(SESSIONS, &session_key(source, *session), &[]))
     }
 
+    /// Forgets sessions that have turned out to be other names of one that is still in use.
+    pub fn forget_aliases(&mut self, source: B256, sessions: &[u64]) -> Result<(), JournalError> {
+        sessions.iter().try_for_each(|session| self.delete(SESSIONS, &session_key(source, *session)))
+    }
+
     /// Forgets the sessions that were abandoned before `unix_ms`, and those of sources that have left an earlier account.
     /// An owner may move a source to the gateway's next key before the gateway has it, and that backlog is new.
     pub(super) fn forget_sessions(&mut self, unix_ms: u64, own: Address) -> Result<(), JournalError> {

@@ -554,3 +554,48 @@ async fn long_rabbitmq_drain_takes_the_backlog_and_deletes_only_the_own_queue() 
     assert_eq!(finish_drain(drain).await, ["6"]);
     assert_eq!(message(&mut subscribe(&gateway, &door).await).await.body[..], *b"7");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_rabbitmq_stale_queue_is_emptied_only_if_it_can_have_copies() {
+    let broker = Broker::start();
+    let gateway = gateway(broker.port, "", "s3cret");
+    let send = async |to: &Thing, data: u8| {
+        let input = format!(r#"{{"data": {data}}}"#);
+        with_retries(|| invoke(&gateway, to, &input)).await.unwrap();
+    };
+
+    let connected = async |events: &Subscription| {
+        while !events.is_connected() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    send(&queue(broker.port, "up", ""), 0).await;
+    let mut arguments = FieldTable::default();
+    arguments.insert("x-queue-type".into(), AMQPValue::LongString("stream".into()));
+    broker.device().await.queue_declare("log".into(), QueueDeclareOptions::durable(), arguments).await.unwrap();
+
+    // The controls are a queue that is not stale, and a named one since whose last message nothing has come from elsewhere.
+    for (thing, is_stale, has_read_elsewhere, is_emptied) in [
+        (exchange(broker.port, "amq.topic", "sensor"), true, false, true),
+        (queue(broker.port, "window", ""), false, true, false),
+        (queue(broker.port, "door", ""), true, true, true),
+        (queue(broker.port, "gate", ""), true, false, false),
+        (queue(broker.port, "log", ""), true, true, true),
+    ] {
+        let mut events = subscribe(&gateway, &thing).await;
+        connected(&events).await;
+        send(&thing, 1).await;
+        let waiting = crate::fixtures::message_with_body(&mut events, "1").await;
+        let endpoint = waiting.identity.connection.endpoint;
+        drop((events, waiting));
+
+        let last_endpoint = Some(endpoint ^ u64::from(has_read_elsewhere));
+        let resumption = Resumption { is_stale, last_endpoint, ..Resumption::default() };
+        let account = "0x0000000000000000000000000000000000000001";
+        let mut events = gateway.resume(&thing, Operation::SubscribeEvent, "e", account, resumption).await.unwrap();
+        connected(&events).await;
+        send(&thing, 2).await;
+        let first = message(&mut events).await;
+        assert_eq!((first.body[..] == *b"2", events.is_renewed()), (is_emptied, is_stale), "{first:?}");
+    }
+}

@@ -152,6 +152,11 @@ impl Intake {
     pub(super) async fn open(feed: Arc<Feed>, to: Destinations) -> Self {
         let id = feed.key;
         let source = feed.source;
+        let regained = Vec::from_iter(feed.sessions.iter().copied().filter(|it| feed.former_names.contains(it)));
+        if !regained.is_empty() {
+            // After a failure, the session counts as abandoned, as it does after a restart.
+            let _ = to.journal.transact(move |transaction| transaction.reclaim_sessions(source, &regained)).await;
+        }
         let load = move |transaction: &mut Transaction<'_>| {
             Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?, transaction.counters(id)?))
         };
@@ -195,6 +200,7 @@ impl Intake {
             position: state.offset.map(|offset| StreamPosition::After { endpoint: state.endpoint, offset }).or(since),
             known_endpoint: self.known_endpoint(),
             is_stale: self.needs_new_session,
+            last_endpoint: Some(state.endpoint).filter(|endpoint| *endpoint != 0),
             ..Resumption::default()
         }
     }
@@ -216,6 +222,16 @@ impl Intake {
                 .journal
                 .append(self.feed.tenant, Append { parts: Vec::new(), entry: None, feed, on_synced: Box::new(|| ()) })
                 .await;
+        }
+    }
+
+    /// Records a connection. If the first one has found a session, the broker's former names were names of this broker.
+    pub(super) async fn on_session(&mut self, is_resumed: bool) {
+        let feed = &self.feed;
+        let aliases = Vec::from_iter(feed.former_names.iter().copied().filter(|it| !feed.sessions.contains(it)));
+        if !feed.has_connected.swap(true, Ordering::Relaxed) && is_resumed && !aliases.is_empty() {
+            let source = feed.source;
+            let _ = self.to.journal.transact(move |transaction| transaction.forget_aliases(source, &aliases)).await;
         }
     }
 

@@ -18,6 +18,11 @@ pub(crate) struct Feed {
     pub(crate) sessions: Vec<u64>,
     /// Whether one of them had ended without the journal having a record of it yet.
     pub(crate) has_unsaved_end: bool,
+    /// The hashes of the sessions that a private subscription has used just before, under other names of the broker or at
+    /// other brokers. Until it has connected, nothing that waits there can have been published.
+    pub(crate) former_names: Vec<u64>,
+    /// Whether the subscription has connected.
+    pub(crate) has_connected: AtomicBool,
     /// The thing or fleet that the subscription belongs to.
     pub(crate) source: B256,
     /// The URI of the thing, or that of the fleet with its placeholders.

@@ -66,7 +66,25 @@ struct RunningFeed {
     task: AbortHandle,
 }
 
+/// The session of a private subscription that has been stopped, with the [`Feed::former_names`] for its successor.
+struct ReplacedSession {
+    feed: FeedId,
+    session: BrokerSession,
+    names: Vec<u64>,
+}
+
 impl RunningFeed {
+    fn replaced(&self) -> Option<ReplacedSession> {
+        let feed = &self.feed;
+        let session = self.session.clone().filter(|_| feed.private.is_some())?;
+        // The last hash stands for the subscription itself, and not for one of its URLs.
+        let mut names = BTreeSet::from_iter(feed.sessions.split_last()?.1.iter().copied());
+        if !feed.has_connected.load(Ordering::Relaxed) {
+            names.extend(&feed.former_names);
+        }
+        Some(ReplacedSession { feed: feed.key, session, names: Vec::from_iter(names) })
+    }
+
     fn is_finished(&self) -> bool {
         self.task.is_finished()
     }
@@ -91,11 +109,20 @@ struct SubscribedThing {
     is_complete: bool,
     /// The sessions of earlier descriptions.
     drains: Vec<Drain>,
+    /// The sessions of the previous description of a private stream.
+    replaced: Vec<ReplacedSession>,
 }
 
 impl SubscribedThing {
     fn is_draining(&self) -> bool {
         self.drains.iter().any(Drain::is_running)
+    }
+
+    /// Returns the [`Feed::former_names`] of the subscription `key`, which now uses `session`.
+    fn former_names(&self, key: FeedId, session: Option<&BrokerSession>) -> Vec<u64> {
+        let is_same =
+            |old: &&ReplacedSession| old.feed == key && session.is_some_and(|new| old.session.has_same_name(new));
+        self.replaced.iter().find(is_same).map(|old| old.names.clone()).unwrap_or_default()
     }
 
     fn sessions(&self) -> Vec<u64> {
@@ -335,6 +362,8 @@ impl SubscriptionManager {
         } else {
             let before = self.tenant(id);
             let earlier = self.things.remove(&id).filter(is_same_thing);
+            let tasks = earlier.iter().flat_map(|earlier| &earlier.tasks);
+            let replaced = tasks.filter_map(RunningFeed::replaced).collect();
             let drains = earlier.map(|earlier| self.drain(earlier, &registered.description)).unwrap_or_default();
             self.last_version = self.last_version.saturating_add(1);
             self.things.insert(
@@ -347,6 +376,7 @@ impl SubscriptionManager {
                     tasks: Vec::new(),
                     is_complete: false,
                     drains,
+                    replaced,
                 },
             );
             self.status.clear_subscription_errors(id, None);
@@ -439,8 +469,16 @@ impl SubscriptionManager {
             let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
             let mapping = thing.mapping(operation, &affordance).unwrap_or_default();
             let sessions = assignments::sessions(name, &thing, operation, &affordance);
+            let assigned = thing
+                .clone()
+                .with_origin(DescriptionOrigin::Owner(subscribed.principal))
+                .with_assignment(Assignment { thing: id, gateway: self.webhook_account(&subscribed.registered) });
+            let session = self.bindings.session(&assigned, operation, &affordance);
+            let key = FeedId(name.first_chunk().copied().unwrap_or_default());
             let feed = Arc::new(Feed {
-                key: FeedId(name.first_chunk().copied().unwrap_or_default()),
+                key,
+                former_names: subscribed.former_names(key, session.as_ref()),
+                has_connected: AtomicBool::new(false),
                 has_unsaved_end: sessions.iter().any(|session| self.assignments.ended.contains(session)),
                 sessions,
                 source: id,
@@ -471,11 +509,6 @@ impl SubscriptionManager {
                 label,
             });
 
-            let assigned = thing
-                .clone()
-                .with_origin(DescriptionOrigin::Owner(subscribed.principal))
-                .with_assignment(Assignment { thing: id, gateway: self.webhook_account(&subscribed.registered) });
-            let session = self.bindings.session(&assigned, operation, &affordance);
             let subscription_task = SubscriptionTask {
                 feed: feed.clone(),
                 thing: assigned,

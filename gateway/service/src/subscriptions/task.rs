@@ -197,6 +197,7 @@ impl SubscriptionTask {
                 if throttle.is_outage {
                     self.clear_error(throttle);
                 }
+                intake.on_session(!messages.has_started_anew()).await;
                 self.feed.state.set(SourceState::Connected);
                 if messages.is_renewed() {
                     intake.on_renewed().await;

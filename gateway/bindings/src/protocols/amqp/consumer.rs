@@ -26,7 +26,7 @@ use futures_util::{
 use lapin::{
     Channel, Consumer, Queue,
     message::Delivery,
-    options::{BasicConsumeOptions, BasicQosOptions, QueueBindOptions, QueueDeclareOptions},
+    options::{BasicConsumeOptions, BasicQosOptions, QueueBindOptions, QueueDeclareOptions, QueuePurgeOptions},
     types::{AMQPValue, FieldTable, ShortString},
 };
 use std::{
@@ -37,6 +37,8 @@ use std::{
 
 /// The header with a message's offset in a RabbitMQ stream, and the consumer argument with the first offset.
 const STREAM_OFFSET: &str = "x-stream-offset";
+/// The reply code with which RabbitMQ refuses to purge a stream.
+const NOT_IMPLEMENTED: u16 = 540;
 /// The interval and the number of the checks for whether the broker has closed the gateway's previous connection.
 const VACANCY_POLL: Duration = Duration::from_millis(50);
 const VACANCY_POLLS_MAX: usize = 20;
@@ -71,8 +73,16 @@ pub(super) async fn run_subscription(
         let connect = || AmqpConnection::open(context, admitted, exchange, &destination, meter.clone());
         let mut client = connect().await?;
         let name = destination.queue.as_deref().unwrap_or(session);
-        let (channel, existed) = declare(&client, client.channel().await?, name).await?;
+        let (channel, mut existed) = declare(&client, client.channel().await?, name).await?;
         let name = short_string(name)?;
+        if sink.needs_renewal() {
+            let may_have_copies = destination.queue.is_none() || sink.last_endpoint.is_some_and(|it| it != endpoint);
+            if existed && may_have_copies {
+                discard_backlog(&channel, &name, sink).await?;
+                existed = false;
+            }
+            sink.set_renewed();
+        }
         let mut counter = None;
         if destination.queue.is_none() {
             let (exchange, key) = destination.exchange_and_key()?;
@@ -98,7 +108,7 @@ pub(super) async fn run_subscription(
     // Dropping the connection would close it.
     let (_client, acks, consumer, existed, is_named) = opened?;
 
-    sink.connection.is_resumed = existed;
+    sink.set_resumed(existed);
     sink.connection.is_exclusive = is_named;
     if !std::mem::replace(&mut sink.had_session, true) {
         sink.position.get_or_insert(StreamPosition::Since(started_ms));
@@ -110,6 +120,24 @@ pub(super) async fn run_subscription(
     let deliveries: Deliveries = Box::pin(consumer.map_err(failure).chain(stream::iter([Err(canceled.clone())])));
     deliver(deliveries, acks, &meter, sink).await?;
     Err(canceled)
+}
+
+/// Empties a queue that has kept filling while the subscription had ended.
+async fn discard_backlog(channel: &Channel, name: &ShortString, sink: &mut SubscriptionSink) -> Result<(), Failure> {
+    // A purge spares the messages that an earlier connection still holds. A consumer that stays is someone else's, and
+    // has kept the queue from filling.
+    if await_vacancy(channel, name).await.is_err() && channel.status().connected() {
+        return Ok(());
+    }
+    match channel.queue_purge(name.clone(), QueuePurgeOptions::default()).await {
+        Ok(_) => Ok(()),
+        // A stream has nothing to purge. It is read from now on, because its position is that of another endpoint.
+        Err(error) if reply_code(&error) == Some(NOT_IMPLEMENTED) => {
+            sink.set_renewed();
+            Err(Failure::unreachable(format!("{name} is a stream; reconnecting")))
+        }
+        Err(error) => Err(failure(error)),
+    }
 }
 
 /// Hands deliveries to the subscriber until they have ended, and all of them are acknowledged.

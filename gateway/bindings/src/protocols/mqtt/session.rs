@@ -67,6 +67,6 @@ async fn open(broker: &Broker<'_>, name: &str, sink: &mut SubscriptionSink) -> R
         sink.set_renewed();
     }
     let connection = Box::pin(broker.open(Some(name), limits::KEPT_BYTES_MAX)).await?;
-    sink.connection.is_resumed = connection.terms().is_session_present;
+    sink.set_resumed(connection.terms().is_session_present);
     Ok(connection)
 }

@@ -16,7 +16,8 @@ use pervade_testkit::Mosquitto;
 use serde_json::json;
 use std::{process::Command, sync::Arc, time::Duration};
 use tokio::{
-    net::TcpListener,
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream},
     time::{sleep, timeout},
 };
 
@@ -218,4 +219,46 @@ async fn long_renewed_session_survives_a_restart_while_it_waits_for_a_drain() {
     tokio::spawn(async move { while silent.accept().await.is_ok() {} });
     site.assign(Some("old/+")).await;
     assert_eq!(site.payloads_until("old/1", "b").await, ["a", "b"]);
+}
+
+/// Makes a broker reachable on a second port too, as under another name.
+fn forward(listener: TcpListener, port: u16) {
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let mut broker = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+            tokio::spawn(async move { copy_bidirectional(&mut client, &mut broker).await });
+        }
+    });
+}
+
+#[tokio::test]
+async fn long_return_to_an_earlier_name_of_the_broker_keeps_what_waits_there() {
+    // The control is another broker. The first one has kept filling meanwhile, so its backlog can hold erased readings.
+    for (interim, expected) in
+        [("alias", &["a", "waiting", "b"][..]), ("typo", &["a", "waiting", "b"]), ("other", &["a", "b"])]
+    {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let other = start_broker();
+        let port = if interim == "other" { other.port } else { listener.local_addr().unwrap().port() };
+        let mut site = Site { other_ports: vec![port], ..Site::new(true) };
+        if interim == "alias" {
+            forward(listener, site.broker.port);
+        }
+        site.assign(Some("old/1")).await;
+        site.payloads_until("old/1", "a").await;
+
+        let manager = site.begin_change(port, Some("old/1")).await;
+        manager.save_assignments().await.unwrap();
+        // Nothing answers at the mistyped port, and its owner corrects it while the gateway runs.
+        if interim != "typo" {
+            let status = manager.destinations.status.clone();
+            let is_connected =
+                async || status.get().sources.iter().all(|source| source.state == SourceState::Connected);
+            eventually("a connection", is_connected).await;
+            site.stop_gateway().await;
+        }
+        assert!(site.publish("old/1", "waiting"));
+        site.assign(Some("old/1")).await;
+        assert_eq!(site.payloads_until("old/1", "b").await, expected, "{interim}");
+    }
 }
