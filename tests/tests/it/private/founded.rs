@@ -1,8 +1,8 @@
 //! Secrecy as a property of a network from the founding ceremony.
 //!
 //! Four members follow `docs/connect/private-streams.md` with their generated settings, and every name and value is a
-//! random marker. No marker may reach the chain, a log, a metric, or the disk of a member that may not read it. A public
-//! thing shows that each search can find such data.
+//! random marker. No marker may reach the chain, a log, a metric, a backup, or the disk of a member that may not read
+//! it. A public thing shows that each search can find such data.
 use crate::private::{
     Steps,
     devices::{self, Device, Reading, Source},
@@ -99,6 +99,14 @@ impl Founder {
             results.push(self.rpc.call(method, params.into()).await?);
         }
         Ok(results)
+    }
+
+    /// Backs up the running node into a new directory, and returns all files of the backup.
+    async fn back_up(&self, directory: &str, flags: &str) -> eyre::Result<Haystack> {
+        pervade(&self.root, &format!("backup {directory} --dir {} {flags}", self.name)).await?;
+        let mut files = Haystack::default();
+        files.add_files(&self.root.join(directory))?;
+        Ok(files)
     }
 
     /// Stops the node, and returns all of its files.
@@ -221,9 +229,14 @@ async fn run(root: &Path, steps: &Steps) -> eyre::Result<()> {
     }
     steps.record("logs and metrics have no markers", monitoring.has_none(&secrets));
 
-    // Each disk has what its member may read, which also shows that the search works there.
+    // The control is a backup that the operator has chosen not to encrypt.
     let stored = |truck: &Device| truck.stored_markers(|_| true);
     let readable = [stored(&audited), stored(&shipping)].concat();
+    let hidden = carrier.back_up("backup", "").await?.has_none(&secrets);
+    let found = carrier.back_up("plain-backup", "--plain").await?.has_all(&readable);
+    steps.record("a backup has no markers", found.and(hidden));
+
+    // Each disk has what its member may read, which also shows that the search works there.
     let disks = [
         (readable.clone(), erased_marks.clone()),
         (readable, [&erased_marks[..], &addresses].concat()),
