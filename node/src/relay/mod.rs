@@ -9,6 +9,8 @@
 //! ```
 mod budget;
 mod early;
+#[cfg(test)]
+mod expulsion_tests;
 mod store;
 #[cfg(test)]
 mod tests;
