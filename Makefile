@@ -121,7 +121,7 @@ test-sink-kills: test-deps build ## Check the sinks' guarantees while they, the 
 test-archive: test-deps release ## Check the archive with SeaweedFS, DuckDB and ClickHouse while it is killed: READINGS=10000000 SEED=N
 	tests/sinks/run.sh $(RELEASE_BIN)/pervade archive $(READINGS:%=--readings %) $(SEED:%=--seed %)
 
-test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N
+test-triggers: deps ## Compare triggers with their reference model in 100,000 random histories, or in one: SEED=N. TRIGGER_HISTORIES=N sets the number for deliveries
 	TRIGGER_SEED=$(SEED) cargo test --workspace --profile checked --test it -- trigger_model::slow_ triggers::histories::slow_ --nocapture
 
 test-upgrade: test-deps ## Take four validators under load to the next protocol version, and sync nodes across it

@@ -50,9 +50,7 @@ impl<'a, R: StateReader> JournalHost<'a, R> {
             return Ok(());
         }
         // A call that uses up the headroom must still pass the check before its last write.
-        let gas = self.headroom.saturating_add(self.prices.slot_write_sentry);
-        let meter = self.detached_from.as_mut().unwrap_or(&mut self.gas);
-        if meter.record_regular_cost(gas) { Ok(()) } else { Err(PrecompileError::OutOfGas) }
+        self.charge_caller(self.headroom.saturating_add(self.prices.slot_write_sentry))
     }
 
     /// Returns the meter that the caller pays for.
@@ -107,6 +105,11 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
         let Some(gas) = self.detached_from.take() else { return Ok(()) };
         let detached = std::mem::replace(&mut self.gas, gas);
         self.charge(detached.total_gas_spent())
+    }
+
+    fn charge_caller(&mut self, gas: u64) -> Result<(), PrecompileError> {
+        let meter = self.detached_from.as_mut().unwrap_or(&mut self.gas);
+        if meter.record_regular_cost(gas) { Ok(()) } else { Err(PrecompileError::OutOfGas) }
     }
 
     fn add_headroom(&mut self, gas: u64) {

@@ -186,6 +186,11 @@ impl<'a> Frame<'a> {
         self.host.attach_gas()
     }
 
+    /// Charges the caller, even after [`Self::detach_gas`].
+    pub(crate) fn charge_caller(&mut self, gas: u64) -> Result<(), PrecompileError> {
+        self.host.charge_caller(gas)
+    }
+
     /// Returns whether a time in Unix milliseconds is the block's, and so presumably depends on the block.
     pub(crate) const fn is_block_time(&self, time_ms: u64) -> bool {
         time_ms == self.call.block_timestamp.saturating_mul(1_000)

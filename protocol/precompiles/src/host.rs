@@ -15,12 +15,17 @@ pub trait PrecompileHost {
     /// Returns whether the transaction itself makes the call, rather than a contract.
     fn is_top_level(&self) -> bool;
     /// Moves the rest of the call to a separate meter without a limit. The sender neither pays for its gas nor receives
-    /// its refunds, so the precompile must bound the remaining work and must not fail.
+    /// its refunds, so the precompile must bound the remaining work. A block does not count the work of a call that
+    /// fails, so the precompile may fail only while that work is in proportion to the gas that the sender then loses.
     ///
     /// Returns `false` and does nothing if a contract made the call, because it could revert the unpaid work.
     fn detach_gas(&mut self) -> bool;
     /// Undoes [`Self::detach_gas`], and charges the caller for the gas that was used since.
     fn attach_gas(&mut self) -> Result<(), PrecompileError>;
+    /// Charges the caller, even after [`Self::detach_gas`].
+    fn charge_caller(&mut self, gas: u64) -> Result<(), PrecompileError> {
+        self.charge(gas)
+    }
     /// Notes that the call could need `gas` more in another second. Only a gas estimate includes it, and the call itself
     /// cannot observe it.
     fn add_headroom(&mut self, _gas: u64) {}

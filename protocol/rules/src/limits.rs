@@ -172,13 +172,15 @@ parameters! {
         /// The maximum gas for evaluating the triggers on the messages of one call. Only the triggers' owners pay for
         /// it.
         evaluation_gas_max: u64,
+        /// The gas of evaluation that each unit of a call's gas limit allows, if the call has several watched messages.
+        evaluation_gas_factor: u64,
         /// The gas that the balance of a trigger's owner must cover before a message or reading is evaluated.
         evaluation_balance_gas: u64,
         /// The seconds after a contract's first unpaid bill for which its triggers are still evaluated.
         credit_seconds: u64,
         /// The gas that one call may use to evaluate triggers on credit, whatever its messages have cost.
         credit_gas_base: u64,
-        /// The further gas that one call may use on credit, for each unit of gas that its messages have cost.
+        /// The further gas that one call may use on credit, for each unit of gas that its sender pays for.
         credit_gas_factor: u64,
         /// The maximum size of a page of a contract's mailbox in bytes.
         mailbox_page_bytes_max: usize,

@@ -22,6 +22,8 @@ const SEQUENCE_SLOT_GAS: u64 = 20_000;
 const ESTIMATE_PERIOD: u32 = 8;
 /// The same for signed messages, whose cost is always high.
 const SIGNED_ESTIMATE_PERIOD: u32 = 128;
+/// The most batches between two failures for which the second one counts as a repetition.
+const REPEATED_FAILURE_BATCHES: u32 = 64;
 
 /// Upper bounds on the encoding of a batch's header, and of an entry with its own group but without its strings.
 pub(super) const HEADER_BYTES: usize = 64 + 20 * Rules::LATEST.limits.request_gateways_max;
@@ -44,6 +46,8 @@ pub(super) struct GasModel {
     since_estimate: Option<u32>,
     /// The size of the batch that was estimated. It says little about a much larger one.
     estimated_entries: usize,
+    /// The number of batches that were sent since the last failure, if there was one.
+    since_failure: Option<u32>,
     period: u32,
     spare_entry_gas: u64,
 }
@@ -55,6 +59,7 @@ impl Default for GasModel {
             entries_max: Rules::LATEST.limits.batch_messages_max,
             since_estimate: None,
             estimated_entries: 0,
+            since_failure: None,
             period: ESTIMATE_PERIOD,
             spare_entry_gas: 0,
         }
@@ -95,6 +100,7 @@ impl GasModel {
 
     pub(super) fn on_sent(&mut self) {
         self.since_estimate = self.since_estimate.map(|batches| batches.saturating_add(1));
+        self.since_failure = self.since_failure.map(|batches| batches.saturating_add(1));
         self.entries_max = (self.entries_max * 2).min(Rules::LATEST.limits.batch_messages_max);
     }
 
@@ -104,8 +110,13 @@ impl GasModel {
         self.since_estimate = None;
     }
 
-    pub(super) fn on_failed(&mut self) {
+    /// Handles a batch that has failed on chain. A contract could add triggers after each estimate, so repeated
+    /// failures also halve the batch size. That ends with single entries, which no trigger can fail.
+    pub(super) fn on_failed(&mut self, entries: usize) {
         self.since_estimate = None;
+        if self.since_failure.replace(0).is_some_and(|batches| (1..=REPEATED_FAILURE_BATCHES).contains(&batches)) {
+            self.on_too_large(entries);
+        }
     }
 }
 

@@ -193,10 +193,10 @@ impl SignedQueue {
 
         // A finished batch whose members have had no outcome has failed.
         for batch in &cx.input.finished {
-            if self.sent.remove(&batch.hash).is_some_and(|unsettled| !unsettled.is_empty()) {
+            if let Some(unsettled) = self.sent.remove(&batch.hash).filter(|unsettled| !unsettled.is_empty()) {
                 self.has_failed = true;
                 self.paused_until_ms = now_ms + TAKEOVER_MS;
-                self.gas.on_failed();
+                self.gas.on_failed(unsettled.len());
             }
         }
 

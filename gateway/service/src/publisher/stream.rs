@@ -212,9 +212,9 @@ impl StreamState {
     /// Handles the end of a transaction. If its batch is still in the pipeline, it has failed or was canceled.
     pub(super) fn on_finished(&mut self, hash: B256, now_ms: u64) {
         self.unfinished = self.unfinished.saturating_sub(1);
-        if self.pipeline.iter().any(|outbound| outbound.hash == hash && outbound.is_submitted) {
+        if let Some(failed) = self.pipeline.iter().find(|outbound| outbound.hash == hash && outbound.is_submitted) {
+            self.gas.on_failed(failed.members.len());
             self.reset();
-            self.gas.on_failed();
             self.back_off(now_ms);
         }
     }

@@ -117,6 +117,7 @@ pub(crate) const RULES: Rules = Rules {
         callback_overhead_gas: 500_000,
         system_gas_min: 2_600_000,
         evaluation_gas_max: 64_000_000,
+        evaluation_gas_factor: 0,
         evaluation_balance_gas: 500_000,
         credit_seconds: 0,
         credit_gas_base: 0,

@@ -24,9 +24,10 @@ pub(crate) const RULES: Rules = Rules {
     },
     limits: Limits {
         pending_firings_default: u32::MAX,
+        evaluation_gas_factor: 4,
         credit_seconds: 30 * 86_400,
         credit_gas_base: 1_000_000,
-        credit_gas_factor: 4,
+        credit_gas_factor: 32,
         mailbox_page_bytes_max: 4_096,
         whole_message_bytes_max: 28_672,
         reposted_messages_max: 32,

@@ -15,8 +15,9 @@ use std::{fs, path::Path};
 
 /// A contract that forwards calls to the Things precompile. Called by the precompile, it succeeds only for the selector
 /// `0x00000001`.
-const FORWARDER: &str = "60218060095f395ff35f3560e01c600114601f57365f5f375f5f365f346171015af1601f575f5ffd5b00";
-const ACCEPTED: [u8; 4] = [0, 0, 0, 1];
+pub(super) const FORWARDER: &str =
+    "60218060095f395ff35f3560e01c600114601f57365f5f375f5f365f346171015af1601f575f5ffd5b00";
+pub(super) const ACCEPTED: [u8; 4] = [0, 0, 0, 1];
 const CONFIG: &str = "[batch]\ndelay_ms = 200\n[[allow]]\nscheme = 'mqtt'\nhost = '127.0.0.1'\nport = 1\n\
     path = '/**'\ntenants = ['*']\noperations = ['subscribe', 'read']\n";
 

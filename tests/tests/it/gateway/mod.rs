@@ -8,6 +8,7 @@ mod devices;
 mod explain;
 mod flaws;
 mod generations;
+mod heavy_triggers;
 mod link;
 mod offline;
 mod parity;

@@ -134,6 +134,6 @@ fn crowd(chain: &mut Recorder) {
     chain.now = end;
     chain.blocks(2);
     let messages = things.iter().map(|thing| message(chain, *thing, B256::ZERO, "")).collect();
-    chain.send(GATEWAYS[0], publishBatchCall { messages }).gives("MessagesSkipped");
+    chain.send(GATEWAYS[0], publishBatchCall { messages }).gives("failed");
     publish(chain, things[55], 1);
 }

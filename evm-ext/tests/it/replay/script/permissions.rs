@@ -130,12 +130,12 @@ fn quotas(chain: &mut Recorder) {
         chain.wait(3_599 - chain.now % 3_600);
         chain.wait(1);
     }
-    // Evaluation uses up a quota of its own, and then its credit.
+    // Evaluation uses up a quota of its own, and then goes on with credit.
     let on_messages = IThings::createMessageTriggerCall { trigger: create(trigger(TriggerKind::Published)).trigger };
     let [id, other] = [(); 2].map(|()| chain.get(first, on_messages.clone()));
     publish(chain, 128);
     chain.wait(3_600);
-    chain.send(OWNER, IThings::resumeTriggerCall { triggerId: id }).gives("TriggerResumed");
+    chain.send(OWNER, IThings::resumeTriggerCall { triggerId: id }).gives("TriggerNotSuspended");
     chain.send(first, IThings::deleteTriggerCall { triggerId: other });
     chain.blocks(2);
     // An expulsion withholds callbacks and actions, and a readmission lets the member retry them.

@@ -184,7 +184,8 @@ fn places(chain: &mut Recorder) {
     chain.blocks(3);
 }
 
-/// Uses up the evaluation budget, and delivers the queue of one of the triggers.
+/// Exceeds the evaluation budget and the credit with batches, and the budget with one message. Delivers the queue of
+/// one of the triggers.
 fn budget(chain: &mut Recorder) {
     let owner = consumer(0);
     let thing = sensor(chain, "urn:busy");
@@ -193,8 +194,26 @@ fn budget(chain: &mut Recorder) {
         chain.send(owner, createMessageTriggerCall { trigger: published(thing) });
     }
     let messages = vec![message(chain, thing, B256::ZERO, ""); 100];
-    chain.send(GATEWAYS[0], publishBatchCall { messages }).gives("MessagesSkipped");
+    chain.send(GATEWAYS[0], publishBatchCall { messages }).gives("failed");
+    leave(chain, owner, U256::ZERO);
+    publish(chain, thing, 30);
+    chain.send(OWNER, fundCall { account: owner.address() }).value(ETHER * uint(10));
     for offset in 1..32 {
+        chain.send(owner, deleteTriggerCall { triggerId: first + uint(offset) });
+    }
+
+    // Each of 31 triggers takes a new slot for each of 128 subjects.
+    let Telemetry { model, .. } = Telemetry::define(chain);
+    let program = r#"{"observations":[{"property":"urn:t","each":"$","value":"@[0]","subject":{"part":"@[1]"}}]}"#;
+    let mapping = define_mapping(chain, model, pervade_contracts::ISemantics::Format::Json, program);
+    for _ in 1..32 {
+        let trigger = Trigger { model, property: keccak256("urn:t"), ..published(thing) };
+        chain.send(owner, createTriggerCall { trigger });
+    }
+    let rows = Vec::from_iter((0..128).map(|part| format!(r#"[1,"{part}"]"#)));
+    let message = message(chain, thing, mapping, &format!("[{}]", rows.join(",")));
+    chain.send(GATEWAYS[0], publishCall { message }).gives("MessagesSkipped");
+    for offset in 32..63 {
         chain.send(owner, deleteTriggerCall { triggerId: first + uint(offset) });
     }
     chain.blocks(2);

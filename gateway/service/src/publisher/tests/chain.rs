@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A payload that needs more gas than a transaction can have.
 pub(super) const POISON: &str = "poison";
+/// A payload whose triggers make every batch of several messages fail, but only after its estimate.
+pub(super) const RACED: &str = "raced";
 /// A payload that the chain rejects.
 pub(super) const UNDECODABLE: &str = "undecodable";
 
@@ -92,7 +94,9 @@ impl Chain {
             block.finished.push((sender, BatchId { stream, hash }));
             let has_signed = |gateway: &&Address| transaction.confirmations.contains(&signature(**gateway, hash));
             let signers: BTreeSet<_> = batch.stream.gateways.iter().filter(has_signed).chain([&sender]).collect();
+            let is_raced = batch.entries.iter().any(|entry| entry.payload[..] == *RACED.as_bytes());
             if batch.parent != self.head(stream)
+                || (is_raced && batch.entries.len() > 1)
                 || signers.len() < batch.stream.threshold()
                 || gas(&batch) > transaction.gas
             {

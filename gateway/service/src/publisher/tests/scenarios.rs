@@ -1,6 +1,6 @@
 //! Single situations, each with the exact result.
 use super::{
-    chain::{POISON, UNDECODABLE},
+    chain::{POISON, RACED, UNDECODABLE},
     checker::*,
     store::MemoryStore,
     world::{BLOCK_MS, DEVICES, World},
@@ -229,6 +229,14 @@ fn message_that_the_others_deny_is_dropped_after_a_week_and_reported() {
         assert_eq!((world.gateways[0].dropped.len(), world.gateways[0].store.entries.len()), (dropped, 1 - dropped));
     }
     assert_eq!(world.transactions(), [0; 4]);
+}
+
+#[test]
+fn triggers_that_fail_every_batch_after_its_estimate_block_nothing() {
+    let mut world = World::new(0, 1, false);
+    (0..16).for_each(|_| world.send(0, RACED));
+    world.run(60_000);
+    assert_eq!(payloads(&world, 0), [RACED; 16]);
 }
 
 #[test]

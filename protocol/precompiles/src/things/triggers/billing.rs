@@ -1,7 +1,7 @@
 //! [`Bills`]: what the owners of triggers owe for one evaluation, and whether they can go on.
 //!
 //! An owner without funds is evaluated on credit. Nobody may ever pay for that gas, so all owners together get only a
-//! multiple of what the sender has paid for the messages.
+//! multiple of what the sender pays. If the messages have cost less, the sender pays the difference.
 use super::cost;
 use crate::{
     Frame,
@@ -38,10 +38,12 @@ pub(super) struct Settlement {
     pub(super) gas: u64,
     /// The wei that have been debited, which the caller must credit or pay out.
     pub(super) paid: U256,
+    /// The gas that the sender must pay for at least, because of the gas on credit.
+    pub(super) sender_gas_min: u64,
 }
 
 impl Bills {
-    /// Starts the bills of a call whose messages have cost `sender_gas`.
+    /// Starts the bills of a call whose sender can pay for `sender_gas`.
     pub(super) fn new(frame: &Frame<'_>, sender_gas: u64) -> Self {
         let limits = &frame.rules().limits;
         let credit = sender_gas.saturating_mul(limits.credit_gas_factor).saturating_add(limits.credit_gas_base);
@@ -97,7 +99,11 @@ impl Bills {
 
     /// Debits the owners, and records what they cannot pay as their debt.
     pub(super) fn settle(self, frame: &mut Frame<'_>) -> Result<Settlement> {
-        let mut total = Settlement { gas: 0, paid: U256::ZERO };
+        let limits = &frame.rules().limits;
+        let beyond_base = self.unpaid.saturating_sub(limits.credit_gas_base);
+        let sender_gas_min = beyond_base.checked_div(limits.credit_gas_factor).unwrap_or_default();
+
+        let mut total = Settlement { gas: 0, paid: U256::ZERO, sender_gas_min };
         for (owner, bill) in self.bills {
             quotas::take_evaluation(frame, owner, bill.gas)?;
             let due = cost(bill.gas, frame.call().base_fee);

@@ -1,9 +1,12 @@
 //! Evaluates the messages of one call for all of their triggers, within a gas budget and at the owners' expense.
 //!
 //! Evaluation is the last thing that a call does. If the transaction called the precompile directly, nothing can revert
-//! it afterward, so it runs on a meter of its own and the sender's gas is not affected. Triggers skip messages when that
-//! budget runs out, so it is only for senders that [`Inbox::may_share_budget`] accepts. Any other caller advances the
-//! gas, and its call either evaluates everything or fails.
+//! it afterward, so it runs on a meter of its own and the sender's gas is not affected. That is only for senders that
+//! [`Inbox::may_share_budget`] accepts. Any other caller advances the gas.
+//!
+//! A call that exceeds the budget runs out of gas, so its sender publishes the messages again with more gas or in smaller
+//! batches. A single message cannot be split, and no trigger may keep it off the chain. Only then do triggers skip, as
+//! they do in version 3 for any number of messages.
 //!
 //! Triggers are independent of each other, so each one works through its own messages. The trigger that has used the
 //! least gas takes the next step, which shares the budget max-min fairly.
@@ -58,6 +61,11 @@ pub fn evaluation_gas(logs: &[Log]) -> u64 {
 struct Evaluation {
     /// Whether the evaluation runs on its own meter. Otherwise the caller advances the gas.
     is_detached: bool,
+    /// Whether the call fails instead of skipping messages, because its sender can split them.
+    is_divisible: bool,
+    /// The gas that the caller had spent and left before the evaluation.
+    caller_spent: u64,
+    caller_left: u64,
     gas_at_start: u64,
     /// The gas that is set aside for the work after the last step.
     reserved: u64,
@@ -69,8 +77,9 @@ struct Evaluation {
 
 impl Evaluation {
     fn start(frame: &mut Frame<'_>, inbox: &Inbox) -> Result<Self> {
-        let bills = Bills::new(frame, frame.gas_spent());
-        let free_gas = frame.gas_spent().saturating_mul(2);
+        let mut caller_spent = frame.gas_spent();
+        let mut caller_left = frame.gas_left();
+        let free_gas = caller_spent.saturating_mul(2);
         let mut is_detached = frame.detach_gas();
         let mut gas_at_start = frame.gas_left();
         if is_detached {
@@ -79,17 +88,47 @@ impl Evaluation {
             let may_share = inbox.may_share_budget(frame, free_gas)?;
             if may_share != Some(true) {
                 frame.attach_gas()?;
-                is_detached =
-                    may_share.is_none() && inbox.may_share_budget(frame, u64::MAX)? == Some(true) && frame.detach_gas();
+                let may_share = may_share.is_none() && inbox.may_share_budget(frame, u64::MAX)? == Some(true);
+                caller_spent = frame.gas_spent();
+                caller_left = frame.gas_left();
+                is_detached = may_share && frame.detach_gas();
                 gas_at_start = frame.gas_left();
             }
         }
-        Ok(Self { is_detached, gas_at_start, reserved: 0, bills, sorter: Sorter::default(), notified: BTreeSet::new() })
+
+        // A call that may fail needs no limit on credit, because it fails at the end if its sender cannot pay enough.
+        let is_divisible = frame.rules().features.owed_firings && inbox.is_divisible();
+        let sender_gas = if is_divisible { u64::MAX } else { caller_spent.saturating_add(caller_left) };
+        Ok(Self {
+            is_detached,
+            is_divisible,
+            caller_spent,
+            caller_left,
+            gas_at_start,
+            reserved: 0,
+            bills: Bills::new(frame, sender_gas),
+            sorter: Sorter::default(),
+            notified: BTreeSet::new(),
+        })
     }
 
-    /// Logs that messages are skipped for lack of budget, or fails the call if the caller advances the gas.
+    /// Fails a call that may fail later, once its gas limit no longer covers the work so far. No block counts that work
+    /// after a failure, and only the gas that the sender loses pays for it.
+    fn check_gas_limit(&self, frame: &Frame<'_>) -> Result<()> {
+        let gas_limit = self.caller_spent.saturating_add(self.caller_left);
+        let covered = gas_limit.saturating_mul(frame.rules().limits.evaluation_gas_factor);
+        if self.is_detached && self.is_divisible && self.gas_used(frame) > covered {
+            return Err(PrecompileError::OutOfGas);
+        }
+        Ok(())
+    }
+
+    /// Logs that messages are skipped for lack of budget, or fails the call if its caller can avoid that.
     fn skip(&self, frame: &mut Frame<'_>, event: &IThings::MessagesSkipped) -> Result<()> {
-        if self.is_detached { frame.emit(THINGS_ADDRESS, event) } else { Err(PrecompileError::OutOfGas) }
+        if self.is_divisible || !self.is_detached {
+            return Err(PrecompileError::OutOfGas);
+        }
+        frame.emit(THINGS_ADDRESS, event)
     }
 
     /// Schedules the `Skipped` notices of a trigger and of the others in its lists. The budget has no room for them, so
@@ -158,6 +197,7 @@ impl Evaluation {
     }
 
     fn load_job<'a>(&mut self, frame: &mut Frame<'_>, id: U256) -> Result<Job<'a>> {
+        self.check_gas_limit(frame)?;
         let before = frame.gas_left();
         let trigger = Trigger::load(frame, id)?;
         if self.bills.open(frame, trigger.owner)? {
@@ -174,6 +214,7 @@ impl Evaluation {
     fn run(&mut self, frame: &mut Frame<'_>, jobs: Vec<Job<'_>>) -> Result<()> {
         let mut waiting: BTreeMap<_, _> = jobs.into_iter().map(|job| (job.priority(), Box::new(job))).collect();
         while let Some((_, mut job)) = waiting.pop_first() {
+            self.check_gas_limit(frame)?;
             let before = frame.gas_left();
             let has_budget =
                 self.fits(frame, frame.rules().limits.trigger_step_gas_max, frame.rules().limits.evaluation_gas_max);
@@ -222,11 +263,14 @@ impl Evaluation {
     /// Posts the firings, debits the owners, and pays the beneficiary or reimburses the caller.
     fn settle(mut self, frame: &mut Frame<'_>) -> Result<()> {
         self.sorter.post(frame, &mut self.bills)?;
-        let Settlement { gas: billed_gas, paid } = self.bills.settle(frame)?;
+        let Settlement { gas: billed_gas, paid, sender_gas_min } = self.bills.settle(frame)?;
         if !self.is_detached {
             let caller = frame.call().caller;
             return balances::credit(frame, caller, paid);
         }
+        // The last step on credit can exceed what the sender's gas covers, which must not fail a single message.
+        let missing = sender_gas_min.saturating_sub(self.caller_spent);
+        frame.charge_caller(if self.is_divisible { missing } else { missing.min(self.caller_left) })?;
         balances::pay_beneficiary(frame, paid)?;
         // Nobody is billed for lists without active triggers, but they take up space in the block too.
         let gas = billed_gas.max(self.gas_at_start.saturating_sub(frame.gas_left()));

@@ -62,6 +62,11 @@ impl Inbox {
         self.0.is_empty()
     }
 
+    /// Returns whether there are several messages, which the sender could publish in separate calls.
+    pub(super) fn is_divisible(&self) -> bool {
+        self.0.len() > 1
+    }
+
     /// Returns whether the caller may have these messages evaluated on one budget that can run out.
     ///
     /// Anyone can submit a signed message. A stranger could add messages of its own things that use up the budget, so

@@ -76,21 +76,22 @@ fn relaying_contract_advances_the_gas_and_is_reimbursed() {
 }
 
 #[test]
-fn expensive_triggers_cannot_take_the_budget_of_a_cheap_one() {
+fn expensive_triggers_can_neither_fail_a_single_message_nor_take_the_budget_of_a_cheap_one() {
     let mut world = World::recording(ProtocolVersion::LATEST);
     for _ in 0..32 {
-        world.send(
-            OTHER_CONTRACT,
-            &IThings::createMessageTriggerCall { trigger: world.on_thing(TriggerKind::Published) },
-        );
+        let trigger = world.on_temperature(TriggerKind::Published);
+        world.send(OTHER_CONTRACT, &IThings::createTriggerCall { trigger });
     }
-    let cheap = world.create(world.on_temperature(TriggerKind::Threshold));
-    let message = |second| world.temperatures(world.thing, world.thing, &[(second, if second == 99 { 12 } else { 4 })]);
-    world.publish((0..100).map(message).collect());
+    let cheap = world.create(Trigger { subject: world.thing, ..world.on_temperature(TriggerKind::Threshold) });
+    // Each of 32 triggers takes a new slot for each of 100 subjects, which exceeds the budget.
+    let rows = (1..100).map(|subject| format!(r#"["{}",4,{}]"#, B256::with_last_byte(subject), ms(1)));
+    let rows = Vec::from_iter(rows.chain([format!(r#"["{}",12,{}]"#, world.thing, ms(1))]));
+    world.publish(vec![world.message(world.thing, format!(r#"{{"t":[{}],"p":[]}}"#, rows.join(",")))]);
     let gas = evaluation_gas(&world.harness.logs);
     let budget = Rules::LATEST.limits.evaluation_gas_max;
     let step = Rules::LATEST.limits.trigger_step_gas_max;
-    assert!((budget - step - 500_000..=budget).contains(&gas), "{gas}");
+    // The gas that was set aside for posting about 2,500 firings is an upper bound.
+    assert!((budget - step - 1_500_000..=budget).contains(&gas), "{gas}");
     let logged = events::<IThings::MessagesSkipped>(&world.harness.logs);
     assert_eq!(logged.len(), 32);
     let skipped = logged.iter().find(|log| (log.thing, log.triggerId) == (world.thing, U256::ONE)).unwrap().messages;
@@ -102,13 +103,44 @@ fn expensive_triggers_cannot_take_the_budget_of_a_cheap_one() {
         |id| -> Vec<_> { calls.iter().filter(|call| call.triggerId == id).map(|call| call.firing.clone()).collect() };
     assert_eq!(degrees(&of(cheap)), [12]);
     let (firings, notices): (Vec<_>, Vec<_>) = of(U256::ONE).into_iter().partition(|call| call.number > 0);
-    assert_eq!((kinds(&notices), notices[0].value), (vec![FiringKind::Skipped], int(100 - firings.len() as i64)));
-    assert_eq!(skipped, 100 - firings.len() as u64);
+    assert_eq!((kinds(&notices), notices[0].value, skipped), (vec![FiringKind::Skipped], int(1), 1));
+    assert!((50..100).contains(&firings.len()), "{}", firings.len());
 }
 
 #[test]
-fn triggers_that_cannot_be_loaded_within_the_budget_are_notified_without_another_message() {
-    let mut world = World::new();
+fn batch_needs_a_gas_limit_in_proportion_to_its_evaluation_but_does_not_pay_for_it() {
+    let run = |gas_limit: u64| {
+        let mut world = World::new();
+        for _ in 0..32 {
+            world.watch_messages(world.thing);
+        }
+        world.harness.gas_limit = gas_limit;
+        let messages =
+            Vec::from_iter((0..10).map(|second| world.temperatures(world.thing, world.thing, &[(second, 4)])));
+        let is_accepted = world.try_send(RELAYER, &IThings::publishBatchCall { messages }).is_ok();
+        (is_accepted, world.harness.gas_used, evaluation_gas(&world.harness.logs))
+    };
+    let (_, gas, evaluation) = run(1 << 24);
+    let enough = evaluation / Rules::LATEST.limits.evaluation_gas_factor;
+    assert!(enough > 10 * gas, "{gas}, {evaluation}");
+    assert_eq!(run(enough), (true, gas, evaluation));
+    assert_eq!(run(enough / 2), (false, enough / 2, 0));
+}
+
+#[test]
+fn batch_beyond_the_budget_fails_whatever_its_gas_limit_and_its_halves_lose_nothing() {
+    let mut world = World::recording(ProtocolVersion::LATEST);
+    let ids = [(); 32].map(|()| world.watch_messages(world.thing));
+    world.harness.gas_limit = 2 * Rules::LATEST.limits.evaluation_gas_max;
+    let messages = Vec::from_iter((0..60).map(|second| world.temperatures(world.thing, world.thing, &[(second, 4)])));
+    assert!(world.try_send(RELAYER, &IThings::publishBatchCall { messages: messages.clone() }).is_err());
+    messages.chunks(30).for_each(|half| world.publish(half.to_vec()));
+    assert_eq!(ids.map(|id| world.delivery(id).queued), [60; 32]);
+}
+
+#[test]
+fn triggers_that_version_3_cannot_load_within_the_budget_are_notified_without_another_message() {
+    let mut world = World::version_3();
     let (fleet, _) = world.fleet();
     let mut things: Vec<_> = (0..64).map(|number| world.enroll(fleet, &number.to_string())).collect();
     things.sort_unstable();
@@ -130,8 +162,8 @@ fn triggers_that_cannot_be_loaded_within_the_budget_are_notified_without_another
 }
 
 #[test]
-fn trigger_that_the_budget_cuts_short_is_notified_although_it_has_no_firing_to_deliver() {
-    let mut world = World::new();
+fn trigger_that_version_3_cuts_short_is_notified_although_it_has_no_firing_to_deliver() {
+    let mut world = World::version_3();
     for _ in 0..32 {
         let area = vec![position(63.0, 10.0)];
         world.create(Trigger { area, radiusMeters: 50, ..world.on_thing(TriggerKind::Geofence) });

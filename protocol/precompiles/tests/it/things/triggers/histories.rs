@@ -129,14 +129,42 @@ impl History {
         (0..count).map(measure).collect()
     }
 
+    /// Publishes as a gateway does, which halves a batch that fails. Some senders leave little gas to spare.
     fn publish(&mut self, readings: &[(B256, u64, i64)]) {
+        if readings.is_empty() {
+            return;
+        }
         let world = &mut self.world;
         let messages =
             readings.iter().map(|&(device, second, degrees)| world.temperatures(device, device, &[(second, degrees)]));
-        if !readings.is_empty() {
-            world.publish(messages.collect());
+        let batch = IThings::publishBatchCall { messages: messages.collect() };
+        let usual = world.harness.gas_limit;
+        if self.random.random_ratio(1, 4) {
+            world.harness.gas_limit = 150_000 + 20_000 * readings.len() as u64;
         }
-        self.model.publish(readings, self.is_current);
+        let result = world.try_send(RELAYER, &batch);
+        world.harness.gas_limit = usual;
+
+        if let Ok(codes) = result {
+            assert!(codes.iter().all(|code| *code == 0), "{codes:?}");
+            return self.model.publish(readings, self.is_current);
+        }
+        assert!(readings.len() > 1, "a trigger has made a single message fail");
+        let (first, second) = readings.split_at(readings.len() / 2);
+        self.publish(first);
+        self.publish(second);
+    }
+
+    /// Publishes a burst for which the other contract's triggers alone need more than one transaction's gas.
+    fn flood(&mut self) {
+        let trigger = Trigger { thing: self.fleet, ..self.world.on_thing(TriggerKind::Published) };
+        let create = IThings::createMessageTriggerCall { trigger };
+        let ids = Vec::from_iter((0..64).map_while(|_| self.world.try_send(OTHER_CONTRACT, &create).ok()));
+        let readings = self.measure(80);
+        self.publish(&readings);
+        for id in ids {
+            self.world.send(OTHER_CONTRACT, &IThings::deleteTriggerCall { triggerId: id });
+        }
     }
 
     /// Runs a block with room for this many calls, and returns how many it has made.
@@ -191,6 +219,13 @@ impl History {
             0..4 => {
                 let count = *[1, 1, 2, 5, 40].choose(&mut self.random).unwrap();
                 let readings = self.measure(count);
+                self.publish(&readings);
+            }
+            4 if self.random.random_ratio(1, 50) => self.flood(),
+            5 if self.random.random_ratio(1, 50) => {
+                // The evaluation of this burst takes millions of gas on credit.
+                self.world.leave_funds(0);
+                let readings = self.measure(256);
                 self.publish(&readings);
             }
             4 | 5 => {
@@ -324,10 +359,12 @@ fn slow_contract_gets_each_firing_once_and_in_order_in_a_hundred_thousand_histor
     if let Some(seed) = std::env::var("TRIGGER_SEED").ok().filter(|seed| !seed.is_empty()) {
         return check(std::iter::once(seed.parse().expect("the seed must be a number")));
     }
+    let count = std::env::var("TRIGGER_HISTORIES").map_or(Ok(100_000), |count| count.parse());
+    let count: u64 = count.expect("the count must be a number");
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for first in 0..threads as u64 {
-            scope.spawn(move || check((first..100_000).step_by(threads)));
+            scope.spawn(move || check((first..count).step_by(threads)));
         }
     });
 }

@@ -151,20 +151,58 @@ fn contract_learns_what_it_has_missed_after_its_credit_has_expired() {
 }
 
 #[test]
-fn unpaid_gas_is_bounded_by_what_the_sender_has_paid() {
+fn unpaid_gas_is_bounded_by_what_the_sender_pays_and_loses_no_message() {
     let mut world = current();
-    for _ in 0..32 {
-        world.watch_messages(world.thing);
-    }
+    let ids = [(); 32].map(|()| world.watch_messages(world.thing));
     world.leave_funds(0);
-    upload(&mut world, (0..100).map(|second| (second, 4)));
     let limits = &Rules::LATEST.limits;
-    let credit = limits.credit_gas_base + limits.credit_gas_factor * world.harness.gas_used;
-    // Each trigger is then suspended, once.
-    assert!(evaluation_gas(&world.harness.logs) < credit + 32 * 60_000);
-    assert_eq!(events::<IThings::TriggerSuspended>(&world.harness.logs).len(), 32);
-    upload(&mut world, (100..200).map(|second| (second, 4)));
-    assert!(evaluation_gas(&world.harness.logs) < 10_000);
+    for seconds in [0..1, 1..31] {
+        upload(&mut world, seconds.map(|second| (second, 4)));
+        let evaluation = evaluation_gas(&world.harness.logs);
+        let credit = limits.credit_gas_base + limits.credit_gas_factor * world.harness.gas_used;
+        assert!((limits.credit_gas_base..=credit).contains(&evaluation), "{evaluation}, {credit}");
+    }
+    assert_eq!(ids.map(|id| world.delivery(id).queued), [31; 32]);
+}
+
+#[test]
+fn backlog_on_credit_costs_its_sender_nothing_more() {
+    let [funded, unfunded] = [FUNDS / 2, 0].map(|funds| {
+        let mut world = current();
+        let id = world.watch_messages(world.thing);
+        world.leave_funds(funds);
+        upload(&mut world, (0..256).map(|second| (second, 4)));
+        (world.harness.gas_used, world.delivery(id).queued)
+    });
+    assert_eq!(unfunded, (funded.0, 256));
+}
+
+#[test]
+fn single_message_without_gas_to_spare_is_accepted_beyond_the_credit() {
+    let run = |has_funds: bool, gas_limit| {
+        let mut world = current();
+        // Readings that cost their sender little, for as many triggers as two contracts may have.
+        world.mapping =
+            world.define_mapping(r#"{"observations": [{"property": "urn:temperature", "each": "$", "value": "@"}]}"#);
+        for (contract, count) in [(CONTRACT, 32), (OTHER_CONTRACT, 16)] {
+            for _ in 0..count {
+                let trigger = world.on_temperature(TriggerKind::Published);
+                world.send(contract, &IThings::createTriggerCall { trigger });
+            }
+            if !has_funds {
+                let value = U256::from(world.balance(contract).0);
+                world.send(contract, &IThings::withdrawCall { to: OTHER, value });
+            }
+        }
+        world.harness.gas_limit = gas_limit;
+        world.publish(vec![world.message(world.thing, format!("{:?}", Vec::from_iter(0..200)))]);
+        (world.harness.gas_used, events::<IThings::TriggerSuspended>(&world.harness.logs).len())
+    };
+    let (plain, _) = run(true, 1 << 24);
+    let (estimate, _) = run(false, 1 << 24);
+    assert!(estimate > plain, "{plain}, {estimate}");
+    assert_eq!(run(false, estimate), (estimate, 0));
+    assert_eq!(run(false, plain), (plain, 48));
 }
 
 #[test]
