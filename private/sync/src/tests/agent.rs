@@ -158,6 +158,26 @@ fn each_owner_gets_one_slice_of_a_round_however_many_messages_and_triggers_it_ha
 }
 
 #[test]
+fn trigger_keeps_its_state_across_a_revision_of_its_model() {
+    let mut network = Network::new();
+    // A trigger that names a mapping accepts no other.
+    let mapping = std::mem::take(&mut network.mapping);
+    let (_, owner, mut reader) = open(&network, TriggerKind::Threshold);
+    network.mapping = mapping;
+    network.commit(&owner.node, &[("a", 9)]);
+    assert_eq!(reader.act(&network, &[&owner.node]), REPORT);
+
+    network.extend_model();
+    network.wait(10);
+    network.commit(&owner.node, &[("a", 10)]);
+    assert_eq!(reader.act(&network, &[&owner.node]), NOTHING, "it is still too warm");
+    network.wait(10);
+    network.commit(&owner.node, &[("a", 1), ("a", 9)]);
+    assert_eq!(reader.act(&network, &[&owner.node]), REPORT);
+    assert_eq!(reader.reported, [(FiringKind::Triggered, 0), (FiringKind::Triggered, 20)]);
+}
+
+#[test]
 fn only_the_reporter_reports_and_each_excursion_counts_once_across_restarts() {
     let network = Network::new();
     let (_, mut owner, mut reader) = open(&network, TriggerKind::Threshold);

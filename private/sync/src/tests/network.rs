@@ -49,6 +49,18 @@ pub(super) fn key(member: u32) -> PrivateKeySigner {
     PrivateKeySigner::from_bytes(&keccak256(member.to_be_bytes())).unwrap()
 }
 
+fn counter(iri: &str) -> ISemantics::Property {
+    ISemantics::Property {
+        property: keccak256(iri),
+        iri: iri.into(),
+        kind: ISemantics::ValueKind::Counter,
+        unit: "Cel".into(),
+        exponent: 0,
+        minimum: I256::MIN,
+        maximum: I256::MAX,
+    }
+}
+
 pub(super) fn node_id(member: u32, index: u8) -> NodeId {
     NodeId(keccak256([member as u8, index]))
 }
@@ -134,22 +146,24 @@ impl Network {
         let register =
             abi::registerPrivateCall { blindedId: blinded, isFleet: true, definitionHash: hash, gateways: vec![owner] };
         network.send(OWNER, &register);
-        network.define_mapping();
+        network.define_model();
         network
     }
 
-    fn define_mapping(&mut self) {
-        let property = ISemantics::Property {
-            property: keccak256(PROPERTY),
-            iri: PROPERTY.into(),
-            kind: ISemantics::ValueKind::Counter,
-            unit: "Cel".into(),
-            exponent: 0,
-            minimum: I256::MIN,
-            maximum: I256::MAX,
-        };
-        let define = ISemantics::defineModelCall { iri: "urn:model".into(), properties: vec![property] };
+    fn define_model(&mut self) {
+        let define = ISemantics::defineModelCall { iri: "urn:model".into(), properties: vec![counter(PROPERTY)] };
         self.model = self.transact(OWNER, SEMANTICS_ADDRESS, U256::ZERO, define.abi_encode())[0].topics()[1];
+        self.define_mapping();
+    }
+
+    /// Adds a property to the model. Later messages have a mapping of the new revision.
+    pub(super) fn extend_model(&mut self) {
+        let extend = ISemantics::extendModelCall { base: self.model, added: vec![counter("urn:added")] };
+        self.model = self.transact(OWNER, SEMANTICS_ADDRESS, U256::ZERO, extend.abi_encode())[0].topics()[1];
+        self.define_mapping();
+    }
+
+    fn define_mapping(&mut self) {
         let program = format!(
             r#"{{"time":{{"path":"$.age","format":"s-ago"}},"observations":[{{"property":"{PROPERTY}","value":"$.t","unit":"Cel"}}]}}"#
         );

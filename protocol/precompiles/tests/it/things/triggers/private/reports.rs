@@ -85,6 +85,44 @@ fn only_the_reporter_fires_a_trigger_and_each_report_counts_once() {
 }
 
 #[test]
+fn reports_keep_their_order_among_other_triggers_through_empty_funds() {
+    let mut fleet = Fleet::new();
+    let [first, second] = [(); 2].map(|()| fleet.open(fleet.threshold(), REPORTING));
+    let on_temperature = fleet.on_temperature(TriggerKind::Published);
+    let public = fleet.create(on_temperature);
+    fleet.leave_funds(0);
+    fleet.send(OTHER, &report(second, 0, 1, &[TRUCK; 3]));
+    fleet.report_new(2);
+    fleet.send(OTHER, &report(first, 0, 1, &[TRUCK]));
+    assert_eq!(kinds(&fleet.deliver()), [FiringKind::Suspended; 3]);
+    fleet.send(OTHER, &report(second, 1, 2, &[TRUCK]));
+
+    fleet.fund(CONTRACT, FUNDS);
+    let calls = events::<IThings::Triggered>(&fleet.run_until_idle());
+    assert!(calls.iter().all(|call| call.firing.dropped == 0));
+    let firings = calls.iter().filter(|call| call.firing.number != 0).map(|call| (call.triggerId, call.firing.number));
+    let expected = [(second, 1), (second, 2), (second, 3), (public, 1), (public, 2), (first, 1), (second, 4)];
+    assert_eq!(Vec::from_iter(firings), expected);
+}
+
+#[test]
+fn reported_firing_that_has_failed_can_be_retried_or_skipped() {
+    let mut fleet = Fleet::new();
+    // One unit of gas makes each action fail.
+    let id = fleet.open(Trigger { actionGas: 1, ..fleet.threshold() }, REPORTING);
+    fleet.send(OTHER, &report(id, 0, 1, &[TRUCK; 2]));
+    let firings = fleet.deliver();
+    assert_eq!(fleet.delivery(id).failed, 2);
+
+    let retry = IThings::retryFiringCall { triggerId: id, number: 2 };
+    fleet.assert_reverts(OTHER, &retry, &NotAuthorized { caller: OTHER });
+    fleet.send(CONTRACT, &retry);
+    fleet.send(CONTRACT, &IThings::skipFiringCall { triggerId: id, number: 1 });
+    assert_eq!(fleet.wait(1), firings[1..]);
+    assert_eq!(fleet.delivery(id).failed, 1);
+}
+
+#[test]
 fn the_owner_can_suspend_or_end_a_trigger() {
     let mut fleet = Fleet::new();
     let thing = fleet.stream;
