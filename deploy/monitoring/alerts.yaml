@@ -130,13 +130,37 @@ groups:
           summary: "A bug made block execution panic on {{ $labels.instance }}"
           description: "The node keeps running. Its log and the files in `txpool/quarantine` name the cause. Report them as a vulnerability."
           runbook: docs/operate/troubleshoot.md#execution-panics
-      - alert: PervadeTriggerStopped
-        expr: max by (job, problem) (increase(pervade_trigger_problems_total[10m])) > 0
+      - alert: PervadeTriggerFailed
+        expr: max by (job, problem) (increase(pervade_trigger_problems_total{problem!="suspended"}[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "The chain has logged a trigger as {{ $labels.problem }}"
-          description: "A contract's calls fail or wait for funds, or its messages were skipped. The explorer's list of triggers shows which, and `pervade explain --trigger NUMBER` gives the remedy."
+          description: "A contract's action has failed, or its trigger has skipped a message. The explorer's list of triggers shows which, and `pervade explain --trigger NUMBER` gives the remedy."
+          runbook: docs/reference/triggers.md#failed-firings
+      - alert: PervadeTriggerStopped
+        expr: max by (job) (pervade_triggers_stopped) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} triggers do not call their contracts"
+          description: "They lack funds or a grant, or wait behind a failed message. The explorer's list of triggers shows which, and `pervade explain --trigger NUMBER` gives the remedy."
           runbook: docs/reference/triggers.md#delivery
+      - alert: PervadeTriggerFundsLow
+        expr: max by (job) (pervade_triggers_low_on_funds) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The contracts of {{ $value }} triggers are running out of funds"
+          description: "`pervade explain --trigger NUMBER` warns of each. Add funds with `pervade thing resume NUMBER --value AMOUNT`."
+          runbook: docs/reference/triggers.md#empty-funds
+      - alert: PervadeDeviceSilent
+        expr: max by (job) (pervade_silence_alarms) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Silence triggers have {{ $value }} open alarms"
+          description: "The explorer's list of alarms names the devices, and `pervade explain THING` shows where their messages stop."
+          runbook: docs/connect/explain.md
       - alert: PervadeIndexBehind
         expr: pervade_index_lag_seconds > 10 or pervade_index_stopped == 1
         for: 1m

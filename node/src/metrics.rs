@@ -138,6 +138,9 @@ fn describe() {
     describe_counter!("pervade_observations_undecodable_total", "Bound logs and calls that failed to decode");
     describe_counter!("pervade_observations_over_budget_total", "Bound logs and calls skipped for lack of gas");
     describe_counter!("pervade_trigger_problems_total", "Failed actions, suspended triggers and skipped evaluations");
+    describe_gauge!("pervade_triggers_stopped", "Triggers that are suspended or whose calls are held up");
+    describe_gauge!("pervade_triggers_low_on_funds", "Running triggers whose contract can pay for few more calls");
+    describe_gauge!("pervade_silence_alarms", "Open alarms of Silence triggers");
     describe_metrics();
     crate::sinks::describe_metrics();
     pervade_private_sync::describe_metrics();

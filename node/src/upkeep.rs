@@ -1,6 +1,8 @@
-//! Work that no client should have to wait for: indexing things and triggers, and checking the files of agreements.
+//! Work that no client should have to wait for: indexing things and triggers, counting the triggers in trouble, and
+//! checking the files of agreements.
 use pervade_agreement_agent::RecordStore;
 use pervade_agreements::Agreements;
+use pervade_history::{HistoryStores, triggers::TriggerCensus};
 use pervade_private_sync::PrivateThreads;
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -14,6 +16,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &PrivateThreads) {
     let listed = records.offers().inspect_err(|error| tracing::warn!(%error, "failed to list the files of agreements"));
     let mut unchecked = listed.unwrap_or_default();
+    let mut census = TriggerCensus::default();
 
     while !threads.is_stopping() {
         // A client that asks gets any lasting error.
@@ -29,7 +32,20 @@ pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &
                 tracing::debug!(%error, "cannot check the files of an agreement");
             }
         } else {
+            count_triggers(&mut census, agreements.history());
             threads.wait(async { tokio::time::sleep(PAUSE).await });
         }
+    }
+}
+
+/// Continues the census, and updates its metrics at the end of a round.
+fn count_triggers(census: &mut TriggerCensus, history: &HistoryStores) {
+    match census.step(history) {
+        Ok(Some(counts)) => {
+            metrics::gauge!("pervade_triggers_stopped").set(counts.stopped as f64);
+            metrics::gauge!("pervade_triggers_low_on_funds").set(counts.low_on_funds as f64);
+        }
+        Ok(None) => {}
+        Err(error) => tracing::debug!(%error, "cannot count the triggers"),
     }
 }

@@ -351,8 +351,35 @@ tests:
       - { series: 'pervade_trigger_problems_total{job="pervade", instance="a", problem="failed"}', values: '0x4 1x20' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 3m, exp_samples: [] }
-      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeTriggerStopped"}', value: 1 }] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [{ labels: '{alertname="PervadeTriggerFailed"}', value: 1 }] }
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [] }
+
+  - name: triggers that stay stopped until they are funded
+    interval: 1m
+    input_series:
+      - { series: 'pervade_triggers_stopped{job="pervade", instance="a"}', values: '0x3 2x20 0x5' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 22m, exp_samples: [{ labels: '{alertname="PervadeTriggerStopped"}', value: 1 }] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 27m, exp_samples: [] }
+
+  - name: triggers that are low on funds
+    interval: 1m
+    input_series:
+      - { series: 'pervade_triggers_low_on_funds{job="pervade", instance="a"}', values: '0x3 2x20 0x5' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 8m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 22m, exp_samples: [{ labels: '{alertname="PervadeTriggerFundsLow"}', value: 1 }] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 27m, exp_samples: [] }
+
+  - name: silent devices
+    interval: 1m
+    input_series:
+      - { series: 'pervade_silence_alarms{job="pervade", instance="a"}', values: '0x3 2x20 0x5' }
+    promql_expr_test:
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 22m, exp_samples: [{ labels: '{alertname="PervadeDeviceSilent"}', value: 1 }] }
+      - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 27m, exp_samples: [] }
 
   - name: a lagging index
     interval: 1m

@@ -23,6 +23,7 @@
 
 pub mod browse;
 pub mod catalog;
+mod census;
 pub mod corrections;
 mod error;
 pub mod events;
@@ -38,9 +39,12 @@ pub mod receipt_proof;
 mod stores;
 pub mod things;
 
-/// The triggers that watch a thing and have not ended.
+/// The triggers that watch a thing and have not ended, and the numbers of those in trouble.
 pub mod triggers {
-    pub use crate::lookup::{triggers_on, triggers_within};
+    pub use crate::{
+        census::{TriggerCensus, TriggerCounts},
+        lookup::{triggers_on, triggers_within},
+    };
 }
 
 pub use error::HistoryError;

@@ -115,6 +115,7 @@ fn metrics_reference_matches_recorded_metrics() {
         "node",
         "private/sync",
         "agreements/agent",
+        "history/query",
     ]
     .map(source)
     .concat();

@@ -70,6 +70,8 @@ impl Alarm {
 pub(super) struct Alarms {
     all: BTreeMap<u64, Alarm>,
     open: BTreeMap<AlarmKey, u64>,
+    /// The number of the open alarms that report silence.
+    silences: u32,
     cleared: BTreeSet<u64>,
     next: u64,
     capacity: usize,
@@ -94,6 +96,10 @@ impl Alarms {
         self.open.len()
     }
 
+    pub(super) const fn open_silences(&self) -> u32 {
+        self.silences
+    }
+
     pub(super) const fn oldest_block(&self) -> Option<u64> {
         self.oldest_block
     }
@@ -116,6 +122,7 @@ impl Alarms {
     pub(super) fn push(&mut self, alarm: Alarm) {
         if alarm.is_open {
             self.open.insert(alarm.key, self.next);
+            self.silences += u32::from(alarm.kind == AlarmKind::Silence);
         } else {
             self.cleared.insert(self.next);
         }
@@ -129,6 +136,7 @@ impl Alarms {
         self.cleared.insert(number);
         let alarm = self.all.get_mut(&number)?;
         alarm.is_open = false;
+        self.silences -= u32::from(alarm.kind == AlarmKind::Silence);
         Some(alarm)
     }
 

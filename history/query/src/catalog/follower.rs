@@ -180,6 +180,7 @@ impl Follower {
                 self.restore_pruned_alarms()?;
             }
             self.shared.catalog.write().is_loading = is_starting || lag > STEP_BLOCKS_MAX;
+            metrics::gauge!("pervade_silence_alarms").set(self.shared.catalog.read().alarms.open_silences());
             if self.refresh_instances()? && lag == 0 {
                 continue;
             }

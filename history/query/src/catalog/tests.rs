@@ -153,8 +153,9 @@ fn status_follows_readings_silence_and_death_certificates() {
         catalog.raise(alarm(0, AlarmKind::Silence, block));
     }
     assert_eq!((status(&catalog, 0), catalog.get(&name(0)).unwrap().open_alarms), (Status::Offline, 2));
+    assert_eq!(catalog.alarms.open_silences(), 1);
     catalog.clear(alarm(0, AlarmKind::Silence, 0).key);
-    assert_eq!(status(&catalog, 0), Status::Online);
+    assert_eq!((status(&catalog, 0), catalog.alarms.open_silences()), (Status::Online, 0));
     catalog.put(name(0), Registration { is_offline: true, ..Default::default() });
     assert_eq!(status(&catalog, 0), Status::Offline);
     catalog.remove(&name(0));

@@ -5,7 +5,12 @@ use super::{
     newest, problem,
     thing::Device,
 };
-use crate::{HistoryError, HistoryStores, private::latest_state, triggers::triggers_on};
+use crate::{
+    HistoryError, HistoryStores,
+    census::{base_fee, few_funded_calls, is_priced_out},
+    private::latest_state,
+    triggers::triggers_on,
+};
 use alloy_primitives::{B256, U256};
 use pervade_contracts::IThings::{
     ActionFailed, DeliveryState, FiringKind, SuspensionReason, Trigger, TriggerCreated, TriggerKind, TriggerStatus,
@@ -25,8 +30,6 @@ const CALLS_MAX: usize = 64;
 const FIRINGS_SEARCHED: u64 = 4_096;
 /// The number of failed firings that a command in a remedy names.
 const FIRINGS_NAMED: usize = 8;
-/// The number of calls for which a contract must have funds, or its operator is warned.
-const FUNDED_CALLS_MIN: u64 = 5;
 /// The symbols of `IThings.Comparison`.
 const COMPARISONS: [&str; 6] = ["<", "<=", "==", "!=", ">=", ">"];
 /// The stages, and what each counts.
@@ -193,21 +196,15 @@ impl Watch {
 
     /// Describes the funds of an active trigger's contract, if they pay for only a few more calls.
     fn low_funds(&self, stores: &HistoryStores) -> Result<Option<String>, HistoryError> {
-        let triggerOfReturn { owner, status, firings, trigger, .. } = &self.state;
-        let needed = match trigger.maxFirings {
-            _ if *status != TriggerStatus::Active => return Ok(None),
-            _ if trigger.kind == TriggerKind::AtTime => 1,
-            0 => FUNDED_CALLS_MIN,
-            most => u64::from(most).saturating_sub(*firings).min(FUNDED_CALLS_MIN),
-        };
-        let view = stores.storage().latest_view();
-        let base_fee = stores.storage().head().header().base_fee_per_gas.unwrap_or_default();
-        let funded = things::funded_calls(stores.spec(), &view, view.number(), base_fee, self.id)?;
+        if self.state.status != TriggerStatus::Active {
+            return Ok(None);
+        }
+        let owner = self.state.owner;
         let resume = format!("run `pervade thing resume {} --value AMOUNT`", self.id);
         if !self.delivery.debt.is_zero() {
             return Ok(Some(format!("{owner} is out of funds, and {}; {resume}", self.credit())));
         }
-        Ok(funded.filter(|calls| *calls < needed).map(|calls| {
+        Ok(few_funded_calls(stores, self.id, &self.state)?.map(|calls| {
             format!(
                 "{owner} is low on funds, which cover {calls} more of its calls at their gas limit before it is \
                  suspended; {resume}"
@@ -325,10 +322,8 @@ impl Watch {
     }
 
     fn delivery(&self, stores: &HistoryStores, mut calls: Vec<(u64, Triggered)>) -> Result<Finding, HistoryError> {
-        let config = &self.state.trigger;
         let id = [B256::from(self.id)];
         calls.retain(|(_, call)| call.firing.number != 0);
-        let base_fee = u128::from(stores.storage().head().header().base_fee_per_gas.unwrap_or_default());
         let DeliveryState { failed, blocked, queued, .. } = self.delivery;
 
         let fault = if self.delivery.paused && self.delivery.evaluates {
@@ -336,7 +331,8 @@ impl Watch {
                 format!("{queued} calls wait, because {} is out of funds; {}", self.state.owner, self.credit()),
                 format!("run `pervade thing resume {} --value AMOUNT`", self.id),
             )
-        } else if self.state.pending_ > 0 && config.maxFeePerGas < base_fee {
+        } else if is_priced_out(stores, &self.state) {
+            let base_fee = base_fee(stores);
             problem(
                 format!("its calls are postponed, because the base fee of {base_fee} wei exceeds its maxFeePerGas"),
                 "wait for the fee to fall, or create the trigger again with a higher cap",

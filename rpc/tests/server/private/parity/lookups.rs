@@ -8,7 +8,7 @@ use pervade_contracts::{
 use pervade_history::{
     HistoryStores,
     browse::{owners_of, retired_with_id},
-    triggers::{triggers_on, triggers_within},
+    triggers::{TriggerCensus, TriggerCounts, triggers_on, triggers_within},
 };
 use pervade_storage::ReadCounts;
 use std::time::Duration;
@@ -134,6 +134,14 @@ impl<'a> Consumer<'a> {
         self.call(U256::ONE << 60, &IThings::createTriggerCall { trigger }).await;
     }
 
+    async fn withdraw_all(&self) {
+        let balance = IThings::balanceOfCall { account: self.address }.abi_encode();
+        let call = json!([{"to": THINGS_ADDRESS, "data": hex::encode_prefixed(balance)}, "latest"]);
+        let returned = hex::decode(self.fixture.node.call("eth_call", call).await.as_str().unwrap()).unwrap();
+        let free = IThings::balanceOfCall::abi_decode_returns(&returned).unwrap().free;
+        self.call(U256::ZERO, &IThings::withdrawCall { to: signer().address(), value: free }).await;
+    }
+
     async fn delete(&self, id: u64) {
         self.call(U256::ZERO, &IThings::deleteTriggerCall { triggerId: U256::from(id) }).await;
     }
@@ -200,12 +208,7 @@ async fn explain_warns_of_silence_failed_firings_and_low_funds() {
     assert!(failing["problems"][0]["fix"].as_str().unwrap().contains("check the selector"), "{path}");
     assert!(failing["warnings"][0].as_str().unwrap().starts_with("its action has failed"), "{path}");
 
-    let consumer = Consumer { fixture: &fixture, address };
-    let balance = IThings::balanceOfCall { account: address }.abi_encode();
-    let call = json!([{"to": THINGS_ADDRESS, "data": hex::encode_prefixed(balance)}, "latest"]);
-    let returned = hex::decode(fixture.node.call("eth_call", call).await.as_str().unwrap()).unwrap();
-    let free = IThings::balanceOfCall::abi_decode_returns(&returned).unwrap().free;
-    consumer.call(U256::ZERO, &IThings::withdrawCall { to: signer().address(), value: free }).await;
+    Consumer { fixture: &fixture, address }.withdraw_all().await;
     let poor = warnings(json!({"trigger": "0x1"})).await;
     assert!(poor.contains("low on funds") && poor.contains("pervade thing resume 1 --value"), "{poor}");
     assert!(!poor.contains("silent"), "{poor}");
@@ -215,4 +218,54 @@ async fn explain_warns_of_silence_failed_firings_and_low_funds() {
         let silent = warnings(json!({"thing": thing})).await;
         assert!(silent.contains("no reading has reached the chain for 7m"), "{silent}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn explain_and_the_census_follow_whole_messages_through_a_failure_and_empty_funds() {
+    let mut fixture = Fixture::with_twins(OWNER).await;
+    let stores = restarted(&fixture);
+    let mut census = TriggerCensus::default();
+    let mut counts = || {
+        let TriggerCounts { stopped, low_on_funds } = census.step(&stores).unwrap().unwrap();
+        (stopped, low_on_funds)
+    };
+    let explain = async |fixture: &Fixture| {
+        fixture.node.call("pervade_explain", json!([{"trigger": "0x1"}])).await["triggers"][0].to_string()
+    };
+    let [thing, _] = fixture.twins(1);
+    let consumer = Consumer::deploy(&fixture, &[thing]).await;
+    let address = consumer.address;
+    // The precompile has no function with this selector, so each call fails.
+    let trigger = Trigger { action: [9; 4].into(), ..published(thing) };
+    consumer.call(U256::ONE << 60, &IThings::createMessageTriggerCall { trigger }).await;
+    assert_eq!(counts(), (0, 0));
+
+    for value in 1..=2 {
+        fixture.deliver(&[Report::valid(1, value, [fixture.now_ms(); 2])]).await;
+    }
+    let blocked = explain(&fixture).await;
+    for advice in
+        ["2 messages wait for it", "wait or run `pervade thing retry 1 1`", "for good, run `pervade thing skip 1 1`"]
+    {
+        assert!(blocked.contains(advice), "{blocked}");
+    }
+    assert_eq!(counts(), (1, 0));
+
+    let consumer = Consumer { fixture: &fixture, address };
+    for number in 1..=2 {
+        consumer.call(U256::ZERO, &IThings::skipFiringCall { triggerId: U256::ONE, number }).await;
+        fixture.wait(1);
+    }
+    let skipped = explain(&fixture).await;
+    assert!(skipped.contains("needs the device to send those messages again"), "{skipped}");
+    assert_eq!(counts(), (0, 0));
+
+    consumer.withdraw_all().await;
+    assert_eq!(counts(), (0, 1));
+    fixture.deliver(&[Report::valid(1, 3, [fixture.now_ms(); 2])]).await;
+    let paused = explain(&fixture).await;
+    assert!(paused.contains("1 calls wait") && paused.contains("pervade thing resume 1 --value"), "{paused}");
+    assert_eq!(counts(), (1, 0));
+    Consumer { fixture: &fixture, address }.delete(1).await;
+    assert_eq!(counts(), (0, 0));
 }
