@@ -9,7 +9,7 @@
 # The ports 8545 (node), 8090 (webhooks), 1883 (mosquitto) and 1884 in the documents are replaced with free ports.
 # The blocks can use the repository's `contracts`, `examples` and `tests` directories and the tools that tests/clients/run.sh installs: npm
 # packages, Foundry and web3.py. A document that mentions localhost:5432 or localhost:9092 gets PostgreSQL or a mock
-# Kafka cluster with the topic `pervade`.
+# Kafka cluster with the topic `pervade`. One that starts `ipfs daemon` gets kubo, or is skipped if that cannot be installed.
 #
 # Each line of a `text,expect` block must occur in the output of the block before it. A `sh,test,port=N` block keeps
 # running, and the next block starts when it listens on that port. A document that has one for the port 8545 starts its
@@ -95,6 +95,11 @@ failed=0 blocks=0 started_in=$PWD
 for file in "${documents[@]}"; do
     file=$(realpath "$file")
     grep -q '^```sh,test' "$file" || continue
+    if grep -q '^ipfs daemon' "$file"; then
+        kubo=$("$root/tests/development/run.sh" --install | tail -1)
+        [ -x "$kubo" ] || { echo "${file#"$tree"/} is $kubo"; continue; }
+        ln -sf "$kubo" "$work/bin/ipfs"
+    fi
     free_ports port broker_port webhook_port spare_port
     own_network=$(grep -x '```sh,test,port=8545' "$file" || true)
     if [ -n "$own_network" ]; then

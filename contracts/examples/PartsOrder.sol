@@ -12,21 +12,23 @@ contract PartsOrder is NumberedClient {
     bytes32 private constant COUNT = keccak256("urn:example:partCount");
     bytes32 private constant TEMPERATURE = keccak256("http://qudt.org/vocab/quantitykind/Temperature");
     uint64 private constant LOT = 10;
-    int256 private constant CELSIUS_MAX = 80;
 
     address public immutable BUYER = msg.sender;
     address public immutable SUPPLIER;
-    uint256 public immutable PRICE;
     /// @notice The Unix second until which the supplier can report parts.
     uint64 public immutable END;
+    /// @notice The wei for one good part.
+    uint256 public price;
+    /// @notice The highest temperature of a good part.
+    int256 public celsiusMax = 80;
     uint256 public trigger;
     mapping(bytes32 machine => mapping(uint64 lot => uint256)) public goodParts;
 
     event Paid(bytes32 indexed machine, uint64 throughPart, uint256 amount);
 
-    constructor(address supplier, uint256 price, uint64 end) {
+    constructor(address supplier, uint256 price_, uint64 end) {
         SUPPLIER = supplier;
-        PRICE = price;
+        price = price_;
         END = end;
     }
 
@@ -36,6 +38,7 @@ contract PartsOrder is NumberedClient {
     /// @param mappingId A mapping that reports the count, and the temperature in whole degrees Celsius.
     function start(bytes32 machines, bytes32 mappingId) external payable {
         require(msg.sender == BUYER && trigger == 0, "only the buyer starts, and only once");
+        require(price > 0, "the order has no price");
         require(TRIGGERS.boundUntil(machines, address(this)) >= END, "the machines need a binding grant until the end");
         trigger = _watchMessages(machines, mappingId, IThings.TrustLevel.Device, msg.value);
     }
@@ -55,15 +58,15 @@ contract PartsOrder is NumberedClient {
     }
 
     function _onNumbered(uint64 part, ISemantics.DecodedMessage calldata message) internal override {
-        if (_valueOf(message, TEMPERATURE).number <= CELSIUS_MAX) goodParts[message.thing][(part - 1) / LOT]++;
+        if (_valueOf(message, TEMPERATURE).number <= celsiusMax) goodParts[message.thing][(part - 1) / LOT]++;
     }
 
     function _onComplete(bytes32 machine, uint64 first, uint64 last) internal override {
         uint256 parts;
         for (uint64 lot = (first - 1) / LOT; lot < last / LOT; lot++) parts += goodParts[machine][lot];
         if (parts == 0) return;
-        emit Paid(machine, last - last % LOT, parts * PRICE);
-        _sendMoney(SUPPLIER, parts * PRICE);
+        emit Paid(machine, last - last % LOT, parts * price);
+        _sendMoney(SUPPLIER, parts * price);
     }
 
     /// @dev If the money does not suffice, the message fails. The chain retries it, so no part goes unpaid.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 pragma solidity ^0.8.24;
 
+import {IGovernance} from "../IGovernance.sol";
 import {ISemantics} from "../ISemantics.sol";
 import {IThings} from "../IThings.sol";
 import {BRIDGE} from "./Bridge.sol";
@@ -11,9 +12,11 @@ import {CHEATS} from "./Cheats.sol";
 contract Devices {
     IThings private constant THINGS = IThings(address(0x7101));
     address private constant SEMANTICS = address(0x7103);
+    IGovernance private constant GOVERNANCE = IGovernance(address(0x7104));
     /// @dev All devices share the private key 1, whose public key is the generator of secp256k1.
     uint256 private constant DEVICE_KEY = 1;
     uint256 private constant GATEWAY_KEY = 2;
+    bytes32 private constant BASE32 = "abcdefghijklmnopqrstuvwxyz234567";
 
     /// @notice The compressed public key of every device.
     bytes public constant PUBLIC_KEY = hex"0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
@@ -79,6 +82,45 @@ contract Devices {
     /// ended. The callback runs at the end of this block.
     function respond(uint256 requestId, bytes memory result) external {
         _report(requestId, 0, result);
+    }
+
+    /// @notice Like `respond`, but first decodes a thing's payload with the request's mapping, as a gateway does.
+    function respondWithPayload(uint256 requestId, bytes memory payload) external {
+        (, IThings.Request memory request,) = THINGS.requestOf(requestId);
+        _report(requestId, 0, abi.encode(ISemantics(SEMANTICS).normalize(request.mappingId, request.thing, payload)));
+    }
+
+    /// @notice Makes the gateway one of the chain's gateways, which serve the requests for IPFS files. All validators vote for it,
+    /// and the vote applies after three calls of `_endBlock`.
+    function addChainGateway() external {
+        IGovernance.Validator[] memory validators = GOVERNANCE.validators();
+        bytes memory proposal =
+            abi.encodeCall(IGovernance.propose, (IGovernance.Action.SetGateway, abi.encode(GATEWAY, true), uint64(block.timestamp + 1 hours)));
+        uint256 id = uint256(bytes32(BRIDGE.transact(validators[0].account, address(GOVERNANCE), proposal)));
+        for (uint256 i = 1; i < validators.length; i++) {
+            (,,,,,, IGovernance.ProposalStatus status) = GOVERNANCE.proposalOf(id);
+            if (status != IGovernance.ProposalStatus.Open) return;
+            BRIDGE.transact(validators[i].account, address(GOVERNANCE), abi.encodeCall(IGovernance.vote, (id, true)));
+        }
+    }
+
+    /// @notice Returns the identifier that `ipfs add --cid-version=1` gives a file of up to 256 KiB.
+    function cidOf(bytes memory file) external pure returns (string memory) {
+        // Version 1, a raw block, and SHA-256 with 32 bytes. The last byte fills the last digit.
+        bytes memory binary = abi.encodePacked(hex"01551220", sha256(file), hex"00");
+        bytes memory text = "b";
+        for (uint256 bit = 0; bit < 8 * (binary.length - 1); bit += 5) {
+            uint256 pair = uint256(uint8(binary[bit / 8])) << 8 | uint8(binary[bit / 8 + 1]);
+            text = abi.encodePacked(text, BASE32[(pair >> (11 - bit % 8)) & 31]);
+        }
+        return string(text);
+    }
+
+    /// @notice Like `respond`, but proves the whole file whose `cidOf` a request names.
+    function respondWithFile(uint256 requestId, bytes memory file) external {
+        bytes[] memory blocks = new bytes[](1);
+        blocks[0] = file;
+        _report(requestId, 0, abi.encode(blocks));
     }
 
     /// @notice Like `respond`, but reports a failure code from docs/reference/things.md.

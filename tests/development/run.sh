@@ -3,7 +3,7 @@
 #
 #     run.sh PERVADE networks    REST requests, ports and skipped time, on `--dev` and the devnet
 #     run.sh PERVADE kubo        reads of IPFS files from kubo. The last line is `skipped: REASON` if there is no kubo.
-#     run.sh --install           only installs kubo from conda-forge, which needs micromamba
+#     run.sh --install           only installs kubo from conda-forge, which needs micromamba, and prints its path
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 version=0.40.1
@@ -20,7 +20,7 @@ install_kubo() {
 }
 
 [ "${2:-}" = networks ] || install_kubo
-[ "$1" != --install ] || exit 0
+[ "$1" != --install ] || { echo "$prefix/bin/ipfs"; exit; }
 PERVADE_BIN=$(realpath "$1")
 export PERVADE_BIN KUBO=$prefix/bin/ipfs PYTHONPATH=$here/../kit:$here/../sinks
 "$here/../clients/run.sh" --install

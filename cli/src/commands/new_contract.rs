@@ -35,6 +35,7 @@ const CONTRACT_LIBRARY: Files = library![
     "IAgreements.sol",
     "IContractDatabase.sol",
     "IFleetCommands.sol",
+    "IGovernance.sol",
     "ISettlement.sol",
     "IPrecompile.sol",
     "IPrivateStreams.sol",

@@ -2,7 +2,8 @@
 pragma solidity ^0.8.24;
 
 import {ISemantics} from "pervade/ISemantics.sol";
-import {PartsOrder} from "pervade/examples/PartsOrder.sol";
+import {IThings} from "pervade/IThings.sol";
+import {QuotedOrder} from "pervade/examples/QuotedOrder.sol";
 import {CHEATS} from "pervade/test/Cheats.sol";
 import {PervadeTest} from "pervade/test/PervadeTest.sol";
 
@@ -10,13 +11,16 @@ interface Formatting {
     function toString(uint256 value) external pure returns (string memory);
 }
 
-/// Tests an order of 12.5 ether per part. The machine makes 20 parts, of which 11 to 15 are too hot.
+/// Tests an order whose specification allows 90 degrees, at a quoted price of 12.5 ether per part.
+/// The machine makes 20 parts, of which 11 to 15 are too hot.
 contract PartsOrderTest is PervadeTest {
     address private constant SUPPLIER = address(0x5a);
     string private constant COUNT = "urn:example:partCount";
     string private constant TEMPERATURE = "http://qudt.org/vocab/quantitykind/Temperature";
+    string private constant SPECIFICATION = "90";
 
-    PartsOrder private order;
+    QuotedOrder private order;
+    bytes32 private quotes;
     bytes32 private machine;
     bytes32 private mappingId;
 
@@ -32,12 +36,41 @@ contract PartsOrderTest is PervadeTest {
         mappingId = semantics.defineMapping(semantics.defineModel("urn:example:machine", properties), ISemantics.Format.Json, bytes(program));
 
         uint64 end = uint64(block.timestamp + 30 days);
-        order = new PartsOrder(SUPPLIER, 12.5 ether, end);
+        order = new QuotedOrder(SUPPLIER, end);
         things.grantBinding(machine, address(order), 8, end); // 8 permits triggers
-        order.start{value: 1 ether}(machine, mappingId);
+        quotes = devices.addThing(address(this), "urn:example:quotes", "quote");
+        things.grant(quotes, address(order), 1, end); // 1 permits reads
+        devices.addChainGateway();
+        _runBlocks();
+
+        (, bytes32 specificationMapping) = devices.addMapping(TEMPERATURE, "Cel", 0);
+        (, bytes32 quoteMapping) = devices.addMapping("urn:example:price", "", -2);
+        order.ask{value: 1 ether}(devices.cidOf(bytes(SPECIFICATION)), specificationMapping, quotes, quoteMapping, "20");
+        _endBlock();
+        devices.respondWithFile(order.specificationRequest(), bytes(SPECIFICATION));
+        _runBlocks();
+    }
+
+    function test_QuoteIsAskedForTheSpecificationAndTheQuantity() external view {
+        // `printf 90 | ipfs add --cid-version=1` prints this identifier.
+        string memory expected = '{"uriVariables":{"specification":"bafkreidj6wocoo3om2nmgktn2xq3fs3dgm6ywacps2lei6xofvbczzrxmm","quantity":"20"}}';
+        (, IThings.Request memory request,) = things.requestOf(order.quoteRequest());
+        require(keccak256(request.input) == keccak256(bytes(expected)) && order.celsiusMax() == 90, "request");
+    }
+
+    function test_OrderDoesNotStartWithoutAQuote() external {
+        devices.fail(order.quoteRequest(), 2);
+        _runBlocks();
+        require(order.failure() == 2, "failure");
+        try order.start{value: 1 ether}(machine, mappingId) {
+            revert("started");
+        } catch Error(string memory reason) {
+            require(keccak256(bytes(reason)) == keccak256("the order has no price"), reason);
+        }
     }
 
     function test_BacklogBehindTheLiveValuePaysOnlyForGoodParts() external {
+        _start();
         _deposit(250 ether);
         _report(20);
         _runBlocks();
@@ -48,6 +81,7 @@ contract PartsOrderTest is PervadeTest {
     }
 
     function test_WithheldReportStopsThePaymentOfItsLot() external {
+        _start();
         _deposit(250 ether);
         for (uint256 part = 1; part <= 20; part++) if (part != 12) _report(part);
         _runBlocks();
@@ -55,6 +89,7 @@ contract PartsOrderTest is PervadeTest {
     }
 
     function test_PaymentWaitsForTheBuyersMoney() external {
+        _start();
         for (uint256 part = 1; part <= 12; part++) _report(part);
         _runBlocks();
         require(SUPPLIER.balance == 0 && things.deliveryOf(order.trigger()).blocked == 3, "parts 10 to 12 wait");
@@ -64,8 +99,14 @@ contract PartsOrderTest is PervadeTest {
         require(SUPPLIER.balance == 10 * 12.5 ether, "amount");
     }
 
+    function _start() private {
+        devices.respondWithPayload(order.quoteRequest(), "12.50");
+        _endBlock();
+        order.start{value: 1 ether}(machine, mappingId);
+    }
+
     function _report(uint256 part) private {
-        string memory celsius = part >= 11 && part <= 15 ? "95" : "70";
+        string memory celsius = part >= 11 && part <= 15 ? "95" : "85";
         devices.publish(machine, mappingId, abi.encodePacked('{"part": ', Formatting(address(CHEATS)).toString(part), ', "celsius": ', celsius, "}"));
     }
 
