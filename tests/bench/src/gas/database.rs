@@ -6,7 +6,7 @@ use super::{
 };
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolValue};
-use pervade_attestation::{Codec, HashFunction, KeyType};
+use pervade_attestation::{Codec, ContentId, CountingMeter, HashFunction, KeyType, shorten_proof};
 use pervade_chainspec::params::CONTRACT_DATABASE_ADDRESS;
 use pervade_contracts::{
     IContractDatabase::{self as abi, Index, IndexKind, ProviderKind},
@@ -103,6 +103,7 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
     }
     cases.extend(providers(bench.caller)?);
     cases.extend(proofs()?);
+    cases.extend(segments()?);
     Ok(cases)
 }
 
@@ -310,8 +311,25 @@ fn proofs() -> eyre::Result<Vec<GasCase>> {
     Ok(cases)
 }
 
+/// Returns the cases that prove a raw block of 1 MiB in segments.
+pub(super) fn segments() -> eyre::Result<Vec<GasCase>> {
+    let block = bytes(1, 1 << 20);
+    let meter = &mut CountingMeter::default();
+    let failed = |error| eyre::eyre!("segments: {error}");
+    let id = ContentId::for_block(Codec::Raw, HashFunction::Sha2_256, &block, meter).map_err(failed)?;
+    let segments = shorten_proof(&id, 0, 1, &[&block], meter).map_err(failed)?.segments;
+    let prove = segments.iter().map(|segment| {
+        abi::proveSegmentCall { digest: segment.start.digest, segment: segment.to_bytes().into() }.abi_encode().into()
+    });
+    let proven_from = (0..400).map(|n| abi::provenFromCall { digest: word(n) }.abi_encode().into());
+    Ok(vec![
+        GasCase::new("database.proveSegment", "64 KiB", StorageLoop::Fill, TO).calls(1, prove),
+        GasCase::new("database.provenFrom", "", StorageLoop::Load, TO).calls(50, proven_from),
+    ])
+}
+
 /// Returns the name of a table or series.
-fn name(number: u8) -> B256 {
+pub(super) fn name(number: u8) -> B256 {
     B256::repeat_byte(number)
 }
 

@@ -11,6 +11,7 @@ mod attestation;
 mod bench_chain;
 mod commands;
 mod database;
+mod deliveries;
 mod fleets;
 mod freight;
 mod governance;
@@ -18,6 +19,7 @@ mod ingest;
 mod private;
 mod protobuf;
 mod readings;
+mod revisions;
 mod samples;
 mod semantics;
 mod settlement;
@@ -192,6 +194,8 @@ pub fn measure(options: &GasOptions) -> eyre::Result<()> {
         database::cases,
         semantics::cases,
         things::cases,
+        deliveries::cases,
+        revisions::cases,
         commands::cases,
         ingest::cases,
         private::cases,
@@ -286,4 +290,24 @@ fn print(rows: &[CaseResult]) -> String {
         .collect();
     let head = ["function", "input", "gas", "us", "ns/gas", "ratio", "reference", "disk bytes/gas"];
     table(&head, &cells)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A call that reverts fails its case, for example the retry of a firing that has not failed.
+    #[test]
+    fn long_cases_of_deliveries_revisions_and_segments_succeed() {
+        let mut bench = GasBench::new(None, 10).unwrap();
+        for cases in [deliveries::cases, revisions::cases, |_: &mut GasBench| database::segments()] {
+            for case in cases(&mut bench).unwrap() {
+                let mut call = |calls| bench.call(case.to, calls, case.per_transaction).expect(case.function);
+                if !case.before.is_empty() {
+                    call(&case.before);
+                }
+                assert!(call(&case.calls).gas > 0, "{}", case.function);
+            }
+        }
+    }
 }

@@ -42,7 +42,7 @@ fn creation(trigger: Trigger) -> Bytes {
     encoded(&abi::createPrivateTriggerCall { trigger, reporting })
 }
 
-fn next_trigger(bench: &GasBench) -> eyre::Result<U256> {
+pub(super) fn next_trigger(bench: &GasBench) -> eyre::Result<U256> {
     Ok(bench.chain.storage.latest_view().storage(&THINGS_ADDRESS, &U256::ONE)? + U256::ONE)
 }
 

@@ -246,7 +246,7 @@ fn property_id(number: usize) -> B256 {
 }
 
 /// Defines a model that is unique for each `number`.
-fn models(properties: usize, number: u64) -> ISemantics::defineModelCall {
+pub(super) fn models(properties: usize, number: u64) -> ISemantics::defineModelCall {
     let property = |index| Property {
         property: property_id(index),
         iri: iri(index),
@@ -260,7 +260,7 @@ fn models(properties: usize, number: u64) -> ISemantics::defineModelCall {
     ISemantics::defineModelCall { iri: format!("urn:example:model:{number}"), properties }
 }
 
-fn model_id(call: &ISemantics::defineModelCall) -> B256 {
+pub(super) fn model_id(call: &ISemantics::defineModelCall) -> B256 {
     keccak256((call.iri.clone(), call.properties.clone()).abi_encode_params())
 }
 
