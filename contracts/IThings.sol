@@ -69,7 +69,9 @@ interface IThings is IPrecompile {
         /// No correction has this ID.
         Unknown,
         /// It has been withdrawn.
-        Withdrawn
+        Withdrawn,
+        /// Its mapping is not defined.
+        Mapping
     }
 
     /// @notice The reason for InvalidRequest.
@@ -449,6 +451,9 @@ interface IThings is IPrecompile {
     /// @param reason A text that all members can read.
     /// @return id The number of the correction, from 1.
     function invalidateReadings(bytes32 thing, bytes32 device, bytes32 property, uint64 fromTimeMs, uint64 toTimeMs, string calldata reason) external returns (uint64 id);
+    /// @notice Has queries and exports decode the messages of earlier blocks again, with another mapping. The new values replace the readings
+    /// in the range, and keep their times. The other parameters and the limits are those of invalidateReadings.
+    function decodeAgain(bytes32 thing, bytes32 device, bytes32 mappingId, uint64 fromTimeMs, uint64 toTimeMs, string calldata reason) external returns (uint64 id);
     /// @notice Makes the nodes of the caller's member apply another member's correction.
     function acceptCorrection(uint64 id) external;
     /// @notice Ends a correction for everyone. The caller must be its author or the thing's owner.

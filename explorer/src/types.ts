@@ -92,7 +92,7 @@ export interface Observation {
   exponent: number;
   data: Hex;
   timeMs: Hex;
-  timeSource: "payload" | "message" | "fallback";
+  timeSource: "payload" | "message" | "fallback" | "backlog";
 }
 
 /** An observation with its provenance. */
@@ -104,12 +104,16 @@ export interface ObservationEntry {
   transactionIndex: Hex;
   from: Hex;
   to: Hex | null;
-  origin: "observed" | "event" | "call" | "translation";
+  origin: "observed" | "event" | "call" | "translation" | "redecoded";
   source: Hex;
   fleet?: Hex;
   /** Whether the gateway could not rule out that the message had already been published. */
   possibleDuplicate: boolean;
   replayed?: boolean;
+  /** A correction that covers the observation, and that the query has not applied. */
+  correction?: Hex;
+  /** The correction that has decoded the observation again. */
+  decodedBy?: Hex;
   /** The strength of the proof that the observation came from the thing. */
   trustLevel?: "none" | "gateway" | "quorum" | "device";
   gateway?: Hex;

@@ -133,6 +133,7 @@ export async function verifyObservation(entry: ObservationEntry, chain: Chain): 
   const { iri, property } = entry.observation;
   if (iri !== null && keccak256(stringToHex(iri)) !== property) fail("the property IRI does not match its hash");
   if (isObserved(entry)) verifyDecodedValue(entry, log);
+  else if (entry.origin === "redecoded") verifySource(entry, log);
   else if (BigInt(entry.source) !== BigInt(log.address)) fail("the log was emitted by a different contract");
   return block;
 }
@@ -141,7 +142,13 @@ export async function verifyObservation(entry: ObservationEntry, chain: Chain): 
  * Returns whether the log contains the decoded value itself. The node decodes all other logs with a mapping, and that
  * step is not verified.
  */
-export const isObserved = ({ log }: ObservationEntry): boolean => log?.address.toLowerCase() === SEMANTICS;
+export const isObserved = ({ log, origin }: ObservationEntry): boolean => origin !== "redecoded" && log?.address.toLowerCase() === SEMANTICS;
+
+/** Verifies that a log has original readings of the source whose message a correction has decoded again. */
+function verifySource(entry: ObservationEntry, log: Pick<Log, "address" | "topics" | "data">): void {
+  const decoded = log.address.toLowerCase() === SEMANTICS ? decodeLog(log) : undefined;
+  if (decoded?.name !== "Observed" || decoded.args.source !== entry.source) fail("the log holds no values of this source");
+}
 
 /** The members of `ISemantics.TrustLevel`, in order. */
 const TRUST_LEVELS = ["none", "gateway", "quorum", "device"];
@@ -152,8 +159,9 @@ function verifyDecodedValue(entry: ObservationEntry, log: Pick<Log, "address" | 
   if (decoded?.name !== "Observed") fail("the log holds no values");
   const { args } = decoded;
   // The formatted value is compared too, because it depends on the `kind` and `value` fields that the node reported.
+  // Only the node's index marks a backlog.
   const fields = (value: ObservationEntry["observation"]) =>
-    JSON.stringify([value.subject, value.property, value.unit, value.exponent, value.data, `${signed(value.number)}`, `${BigInt(value.timeMs)}`, value.timeSource, observed(value)]);
+    JSON.stringify([value.subject, value.property, value.unit, value.exponent, value.data, `${signed(value.number)}`, `${BigInt(value.timeMs)}`, value.timeSource.replace("backlog", "message"), observed(value)]);
   if (!observationsOf(args).map(fields).includes(fields(entry.observation))) fail("the value does not match the log");
   const reported = [entry.source, entry.mappingId, entry.trustLevel ?? "none", Boolean(entry.possibleDuplicate)].join();
   if (reported !== [args.source, args.mappingId, TRUST_LEVELS[args.trustLevel], args.possibleDuplicate].join()) fail("the source or trust level does not match the log");

@@ -13,7 +13,7 @@ pub struct CorrectionFilter {
     pub after: Option<U64>,
 }
 
-/// A range of readings that their owner has marked as invalid.
+/// A range of readings that their owner has marked as invalid, or wants decoded again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema), schemars(rename = "ReadingCorrection"))]
@@ -36,6 +36,14 @@ pub struct Correction {
     /// The event time at which the range ends, in Unix milliseconds. It is not included.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub to_time_ms: U64,
+    /// The mapping that decodes the messages again. Without one, the readings are only invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
+    pub mapping_id: Option<B256>,
+    /// With a mapping, the first block whose messages the correction does not cover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub before_block: Option<U64>,
     /// The account that has made the correction.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Address"))]
     pub author: Address,
@@ -45,12 +53,24 @@ pub struct Correction {
     pub status: CorrectionStatus,
 }
 
+/// A correction in the feed of events.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+pub struct CorrectionChange {
+    /// The correction, with the status that it has when the page is read.
+    pub correction: Correction,
+    /// Whether it has new values from this change on, which the filter's `correction` selects. That holds for at most one
+    /// change.
+    pub adds_readings: bool,
+}
+
 /// The effect of a correction on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema), schemars(rename = "ReadingCorrectionStatus"))]
 pub enum CorrectionStatus {
-    /// The node leaves out the readings.
+    /// The node leaves out or replaces the readings.
     Applied,
     /// The node shows the readings, because its member has neither made nor accepted the correction.
     Pending,

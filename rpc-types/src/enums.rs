@@ -82,6 +82,9 @@ abi_enum! {
         Message = "message",
         /// A substitute for a time that was missing or implausible.
         Fallback = "fallback",
+        /// The arrival of a message that may have waited at its source for five minutes or more. Logs, contracts and bills
+        /// have `message` instead.
+        Backlog = "backlog",
     }
 }
 

@@ -2,7 +2,9 @@
 //!
 //! A page ends at a position in the chain, so its cursor is valid on every node. What repeats among readings is
 //! listed once per page, and each reading is a short array that refers to those lists.
-use crate::{AgreementEvent, Correction, EventId, HistoryGap, RequestOperation, RequestStatus, TimeSource, TrustLevel};
+use crate::{
+    AgreementEvent, CorrectionChange, EventId, HistoryGap, RequestOperation, RequestStatus, TimeSource, TrustLevel,
+};
 use alloc::{
     collections::BTreeSet,
     format,
@@ -42,7 +44,7 @@ pub enum ReadingView {
     Original,
     /// All but the repeats. No later block changes such a page, so its client applies the corrections itself.
     Distinct,
-    /// All but the repeats, and the readings that the node's corrections mark as invalid now.
+    /// All but the repeats, with the corrections that the node applies now.
     Corrected,
 }
 
@@ -66,6 +68,9 @@ pub struct EventFilter {
     /// The readings to return. The default is [`ReadingView::Distinct`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub view: Option<ReadingView>,
+    /// A correction with a mapping. The page then has only the readings of its range, as it leaves them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub correction: Option<U64>,
     /// The first block, or `None` for the first one that the node retains.
     pub from_block: Option<U64>,
     /// The first event, instead of the first block. With it, a page can end within a block.
@@ -300,6 +305,12 @@ pub struct ReadingField {
     pub trust_level: TrustLevel,
     /// Whether the gateway could not rule out that the message had already been published.
     pub possible_duplicate: bool,
+    /// A correction that covers the reading, and that the view does not apply. The view `distinct` names none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub correction: Option<u64>,
+    /// The correction that has decoded the reading again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decoded_by: Option<u64>,
 }
 
 /// A reading, which is an array of its members in JSON.
@@ -448,8 +459,8 @@ pub enum EventDetail {
     },
     /// A step of an agreement.
     Agreement(AgreementEvent),
-    /// A correction that has changed, with the status that it has when the page is read.
-    Correction(Correction),
+    /// A correction that has been made, accepted or withdrawn.
+    Correction(CorrectionChange),
     /// A log of a contract.
     Contract {
         /// The contract.

@@ -85,7 +85,7 @@ pub use {
         ProvedBatch, ProvedDevice, ProvedLeaf, ProvedMessage, ThingName,
     },
     capabilities::{Capabilities, CapabilitiesHead, DeleteStrategy, Retention},
-    corrections::{Correction, CorrectionFilter, CorrectionStatus},
+    corrections::{Correction, CorrectionChange, CorrectionFilter, CorrectionStatus},
     enums::{Aggregation, DeviceStatus, KeyType, RequestOperation, RequestStatus, TimeSource, TrustLevel},
     event_id::{BatchPosition, EventId},
     events::{

@@ -25,7 +25,7 @@ pub struct HistoryFilter {
     pub from_time_ms: Option<U64>,
     /// The event time at which the range ends, in Unix milliseconds. It is not included.
     pub to_time_ms: Option<U64>,
-    /// Whether to include repeats, and the readings that corrections have marked as invalid.
+    /// Whether to include repeats, and to apply no correction.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub original: bool,
     /// Whether an aggregate mixes all subjects. Other queries refuse it.
@@ -187,8 +187,8 @@ pub struct ObservationEntry {
     /// The transaction's recipient, or `None` for a contract creation.
     #[cfg_attr(feature = "schemars", schemars(with = "Option<crate::schema::Address>"))]
     pub to: Option<Address>,
-    /// The way the observation was produced: `observed`, `event`, `call` or `translation`.
-    #[cfg_attr(feature = "schemars", schemars(extend("enum" = ["observed", "event", "call", "translation"])))]
+    /// The way the observation was produced: `observed`, `event`, `call`, `translation` or `redecoded`.
+    #[cfg_attr(feature = "schemars", schemars(extend("enum" = ["observed", "event", "call", "translation", "redecoded"])))]
     pub origin: Cow<'static, str>,
     /// The thing or account that reported the observation.
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Hash"))]
@@ -202,10 +202,14 @@ pub struct ObservationEntry {
     /// Whether the owner has replayed the message from a gateway's dead letters.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub replayed: bool,
-    /// The correction that marks the observation as invalid. It is pending, unless the query asks for the `original`.
+    /// A correction that covers the observation. It is pending, unless the query asks for the `original`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
     pub correction: Option<U64>,
+    /// The correction that has decoded the observation again. The log is then that of the values which it replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schemars", schemars(with = "crate::schema::Quantity"))]
+    pub decoded_by: Option<U64>,
     /// Whether the observation is from a private stream. Its block, transaction and log are then those of the
     /// commitment. If the node lacks that block, the hashes are zero and there is no log.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]

@@ -111,9 +111,9 @@ async fn start(config: RpcConfig, context: RpcContext) -> Result<RunningServers,
     let health = context.health.clone();
     let ready = context.ready.clone();
     let has_catalog = config.explorer && context.spec.pervade().is_some();
-    let catalog =
-        has_catalog.then(|| CatalogHandle::start(context.spec.clone(), context.storage.clone())).transpose()?;
-    let api = Arc::new(Api::new(context, &config, openrpc, catalog));
+    let mut api = Api::new(context, &config, openrpc);
+    api.catalog = has_catalog.then(|| CatalogHandle::start(api.history.clone())).transpose()?;
+    let api = Arc::new(api);
 
     let lists = AccessLists::new(&config);
     let access = Arc::new(Access {

@@ -104,8 +104,8 @@ pub use observations::{
     AGGREGATES_MAX, AggregateKey, AggregatePage, AggregateQuery, Aggregator, BindingChange, BlockObservations,
     Enrollment, IndexStatus, IndexedObservation, NumberedObservation, NumberedPage, OBSERVATION_STEPS_MAX,
     ObservationAggregate, ObservationCursor, ObservationFilter, ObservationOrder, ObservationOrigin, ObservationPage,
-    ObservationQuery, ObservationRecord, Omissions, REPEAT_SEARCH_MAX, ROLLUP_CELLS_MAX, RetainedHistory,
-    SearchedBlocks, Summation,
+    ObservationQuery, ObservationRecord, ObservationRow, Omissions, REPEAT_SEARCH_MAX, ROLLUP_CELLS_MAX,
+    RetainedHistory, RowPage, SearchedBlocks, Summation,
 };
 pub use options::{
     BLOCK_CACHE_BYTES_DEFAULT, HISTORY_BLOCKS_DEFAULT, HistoryMode, NODE_CACHE_BYTES_DEFAULT, OPEN_FILES_MAX_DEFAULT,

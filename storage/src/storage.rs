@@ -6,7 +6,7 @@ use crate::{
     AggregatePage, AggregateQuery, BindingChange, BlockHold, BlockObservations, CheckProgress, CheckReport,
     ContentCursor, ContentReport, ContentSlots, DatabaseStats, Enrollment, ExecutedBlock, HeldState, HistoryMode,
     Holder, IndexStatus, LogFilter, MemoryDisk, NumberedPage, ObservationFilter, ObservationPage, ObservationQuery,
-    PruneReport, Receipt, RecoveredBlock, RetainedHistory, StateItem, StateView, StorageError, StorageOptions,
+    PruneReport, Receipt, RecoveredBlock, RetainedHistory, RowPage, StateItem, StateView, StorageError, StorageOptions,
     StoredEquivocation, Transaction, TransactionLocation, ValidatorChange,
     backfill::Backfill,
     blocks::{read_block, read_receipts},
@@ -713,6 +713,14 @@ impl Storage {
     /// cannot be read.
     pub fn observations(&self, query: &ObservationQuery) -> Result<ObservationPage, StorageError> {
         ObservationPage::read(ObservationIndex::new(self.store()), query)
+    }
+
+    /// Like [`Self::observations`], but groups the matches into rows, and ends a page only between two rows.
+    ///
+    /// # Errors
+    /// See [`Self::observations`].
+    pub fn observation_rows(&self, query: &ObservationQuery) -> Result<RowPage, StorageError> {
+        RowPage::read(ObservationIndex::new(self.store()), query)
     }
 
     /// Returns a page of the latest observations of the filter's first source: one for each subject and property.

@@ -20,7 +20,7 @@ import recording  # noqa: F401 (It makes the helpers of other suites importable.
 
 # isort: split
 import waiting
-from recording import completion, exports, host, resumption, upgrade
+from recording import completion, corrections, exports, host, resumption, upgrade
 from recording.network import Network
 from waiting import Broken
 
@@ -54,6 +54,7 @@ STEPS = [
     completion.old_archive_grows,
     completion.backup_snapshot_and_export_restore_nodes,
     completion.restored_node_gives_the_old_answers,
+    corrections.old_readings_can_be_corrected,
     completion.data_directories_pass_the_check,
 ]
 # After a failure of one of these, the later steps could only time out.

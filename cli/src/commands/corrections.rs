@@ -1,5 +1,6 @@
 //! The subcommands of `pervade readings` that make, list, accept and withdraw corrections.
 use super::{
+    mapping::definitions::NamedMapping,
     names, print_field,
     text::printable,
     thing::property_iri,
@@ -14,14 +15,17 @@ use alloy_primitives::{B256, U64, U256, keccak256};
 use alloy_sol_types::SolCall;
 use clap::Args;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::IThings::{acceptCorrectionCall, invalidateReadingsCall, withdrawCorrectionCall};
+use pervade_contracts::IThings::{
+    acceptCorrectionCall, decodeAgainCall, invalidateReadingsCall, withdrawCorrectionCall,
+};
 use pervade_rpc_types::{Correction, CorrectionFilter, CorrectionStatus, ObservationPage};
 use pervade_sinks::clamped_rfc3339;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::path::PathBuf;
 
-/// Arguments of `pervade readings invalidate`.
+/// The arguments that every new correction has.
 #[derive(Debug, Args)]
-pub struct InvalidateArgs {
+pub struct RangeArgs {
     /// URI of the thing, the fleet or one of its devices, or its 0x-prefixed on-chain ID
     #[arg(value_name = "THING")]
     pub thing: String,
@@ -31,12 +35,37 @@ pub struct InvalidateArgs {
     /// End of the range, which is not included [default: now]
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub to: Option<u64>,
-    /// IRI of the only property to mark [default: all]
-    #[arg(long, value_name = "IRI", value_parser = property_iri)]
-    pub property: Option<String>,
     /// Why the readings are wrong, in up to 256 bytes. All members can read it, even if the thing is private
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
+}
+
+/// Arguments of `pervade readings invalidate`.
+#[derive(Debug, Args)]
+pub struct InvalidateArgs {
+    /// The readings, and the reason.
+    #[command(flatten)]
+    pub range: RangeArgs,
+    /// IRI of the only property to mark [default: all]
+    #[arg(long, value_name = "IRI", value_parser = property_iri)]
+    pub property: Option<String>,
+    /// The thing's owner.
+    #[command(flatten)]
+    pub account: AccountArgs,
+}
+
+/// Arguments of `pervade readings decode`.
+#[derive(Debug, Args)]
+pub struct DecodeArgs {
+    /// The readings, and the reason.
+    #[command(flatten)]
+    pub range: RangeArgs,
+    /// File of the corrected mapping, or the name of a bundled one
+    #[arg(long, value_name = "FILE")]
+    pub mapping: PathBuf,
+    /// File of the mapping's model, unless the mapping contains it or names a bundled one
+    #[arg(long, value_name = "FILE")]
+    pub model: Option<PathBuf>,
     /// The thing's owner.
     #[command(flatten)]
     pub account: AccountArgs,
@@ -64,43 +93,93 @@ pub struct CorrectionArgs {
     pub account: AccountArgs,
 }
 
-pub(super) async fn invalidate(args: &InvalidateArgs) -> Result<(), CliError> {
-    check_range(Some(args.from), args.to)?;
-    let account = Account::open(&args.account).await?;
-    let node = &account.node;
-    let name = match names::parse_identifier(&args.thing) {
-        Some(name) => name,
-        None => node.call("pervade_resolveThing", json!([args.thing, account.address(), true])).await?,
-    };
-    let thing = names::get(node, name).await?;
-    let property = args.property.as_ref().map(keccak256);
-    let to_ms = match args.to {
-        Some(to_ms) => to_ms,
-        None => node.now().await?.saturating_add(1).saturating_mul(1_000),
-    };
+/// The readings of a new correction, as the chain and as a query name them.
+struct Selected {
+    call: invalidateReadingsCall,
+    filter: Value,
+}
 
-    // A mistyped range or property would mark nothing. The query is only advice, and needs more rights than the call.
-    let field = if thing.as_ref().is_some_and(names::has_devices) { "fleet" } else { "source" };
-    let query = json!([{
-        field: name, "property": property, "fromBlock": "earliest", "fromTimeMs": U64::from(args.from),
-        "toTimeMs": U64::from(to_ms), "original": true, "limit": "0x1",
-    }]);
-    let page = node.call::<ObservationPage>("pervade_getObservations", query).await;
-    if page.is_ok_and(|page| page.observations.is_empty() && page.next.is_none()) {
-        eprintln!("warning: this node has no such reading yet; check the range and --property");
+impl Selected {
+    async fn resolve(account: &Account, range: &RangeArgs, property: Option<B256>) -> Result<Self, CliError> {
+        let node = &account.node;
+        let name = match names::parse_identifier(&range.thing) {
+            Some(name) => name,
+            None => node.call("pervade_resolveThing", json!([range.thing, account.address(), true])).await?,
+        };
+        let thing = names::get(node, name).await?;
+        let to_ms = match range.to {
+            Some(to_ms) => to_ms,
+            None => node.now().await?.saturating_add(1).saturating_mul(1_000),
+        };
+        let field = if thing.as_ref().is_some_and(names::has_devices) { "fleet" } else { "source" };
+        let filter = json!({
+            field: name, "property": property, "fromBlock": "earliest", "fromTimeMs": U64::from(range.from),
+            "toTimeMs": U64::from(to_ms),
+        });
+
+        // The chain knows a private device only as a tag in its fleet.
+        let stream = thing.filter(|thing| thing.private).and_then(|thing| thing.fleet);
+        let call = invalidateReadingsCall {
+            thing: stream.unwrap_or(name),
+            device: if stream.is_some() { name } else { B256::ZERO },
+            property: property.unwrap_or_default(),
+            fromTimeMs: range.from,
+            toTimeMs: to_ms,
+            reason: range.reason.clone(),
+        };
+        Ok(Self { call, filter })
     }
 
-    // The chain knows a private device only as a tag in its fleet.
-    let stream = thing.filter(|thing| thing.private).and_then(|thing| thing.fleet);
-    let call = invalidateReadingsCall {
-        thing: stream.unwrap_or(name),
-        device: if stream.is_some() { name } else { B256::ZERO },
-        property: property.unwrap_or_default(),
-        fromTimeMs: args.from,
-        toTimeMs: to_ms,
-        reason: args.reason.clone(),
-    };
-    let receipt = account.transact(THINGS_ADDRESS, U256::ZERO, call.abi_encode().into()).await?;
+    /// Returns the first page of the readings. It only serves for advice, and needs more rights than a correction.
+    async fn first_page(&self, node: &Remote, original: bool) -> Option<ObservationPage> {
+        let mut filter = self.filter.clone();
+        filter["original"] = original.into();
+        node.call("pervade_getObservations", json!([filter])).await.ok()
+    }
+}
+
+pub(super) async fn invalidate(args: &InvalidateArgs) -> Result<(), CliError> {
+    check_range(Some(args.range.from), args.range.to)?;
+    let account = Account::open(&args.account).await?;
+    let selected = Selected::resolve(&account, &args.range, args.property.as_ref().map(keccak256)).await?;
+    // A mistyped range or property would mark nothing.
+    let page = selected.first_page(&account.node, true).await;
+    if page.is_some_and(|page| page.observations.is_empty() && page.next.is_none()) {
+        eprintln!("warning: this node has no such reading yet; check the range and --property");
+    }
+    make(&account, selected.call.abi_encode()).await
+}
+
+pub(super) async fn decode(args: &DecodeArgs) -> Result<(), CliError> {
+    check_range(Some(args.range.from), args.range.to)?;
+    let mapping = NamedMapping::load(&args.mapping, args.model.as_deref())?;
+    let account = Account::open(&args.account).await?;
+    let selected = Selected::resolve(&account, &args.range, None).await?;
+    let invalidateReadingsCall { thing, device, fromTimeMs, toTimeMs, reason, .. } = selected.call.clone();
+    let call =
+        decodeAgainCall { thing, device, mappingId: mapping.define(&account).await?, fromTimeMs, toTimeMs, reason };
+    make(&account, call.abi_encode()).await?;
+
+    let Some(page) = selected.first_page(&account.node, false).await else { return Ok(()) };
+    if let Some(retained) = page.retained.filter(|retained| retained.from_time_ms.to::<u64>() > args.range.from) {
+        let time = clamped_rfc3339(retained.from_time_ms.to());
+        eprintln!(
+            "warning: this node has pruned messages from before {time}, so its sinks keep their original readings"
+        );
+    }
+    if page.observations.iter().all(|entry| entry.decoded_by.is_none()) {
+        eprintln!(
+            "warning: the first readings of the range have no new values; check the range, and try a payload with \
+             `pervade mapping run`"
+        );
+    }
+    Ok(())
+}
+
+/// Sends the call that makes a correction, and shows the result.
+async fn make(account: &Account, call: Vec<u8>) -> Result<(), CliError> {
+    let node = &account.node;
+    let receipt = account.transact(THINGS_ADDRESS, U256::ZERO, call.into()).await?;
     let id = serde_json::from_value::<U256>(receipt["logs"][0]["topics"][1].clone());
     let id = id.map_err(|_| node.error(format!("transaction {} made no correction", receipt["transactionHash"])))?;
     show(node, id.saturating_to()).await
@@ -165,7 +244,10 @@ async fn print(node: &Remote, correction: &Correction) {
     if let Some(property) = correction.property {
         print_field("property", &property.to_string());
     }
-    print_field("invalid", &format!("from {from} to {to}"));
+    match correction.mapping_id {
+        Some(mapping) => print_field("decoded", &format!("from {from} to {to} with mapping {mapping}")),
+        None => print_field("invalid", &format!("from {from} to {to}")),
+    }
     print_field("author", &correction.author.to_string());
     print_field("reason", &printable(&correction.reason));
     print_field("status", &status);

@@ -1,6 +1,6 @@
 //! `pervade readings`: writes readings to files, as a table or with their proofs, and corrects them.
 use super::{
-    corrections::{self, CorrectionArgs, InvalidateArgs, ListArgs},
+    corrections::{self, CorrectionArgs, DecodeArgs, InvalidateArgs, ListArgs},
     names, print_field,
     sink::{PAGE_TIMEOUT, sink_error},
     time::{check_range, parse_time},
@@ -57,11 +57,14 @@ pub enum ReadingsCommand {
     /// Mark a range of the readings of your thing or fleet as invalid, so that queries and exports leave them out. Bills
     /// and contracts do not change
     Invalidate(InvalidateArgs),
+    /// Decode the stored messages of your thing or fleet again with a corrected mapping, so that queries and exports show
+    /// the new values. Bills and contracts do not change
+    Decode(DecodeArgs),
     /// List the corrections of readings, and whether the node applies them
     Corrections(ListArgs),
     /// Have your member's nodes apply a correction that another member has made
     Accept(CorrectionArgs),
-    /// End a correction, so that its readings count again
+    /// End a correction, so that the original readings count again
     Withdraw(CorrectionArgs),
 }
 
@@ -106,7 +109,7 @@ pub struct ExportReadingsArgs {
     /// --thing is private]
     #[arg(long)]
     pub private: bool,
-    /// Include repeats, and the readings that corrections have marked as invalid
+    /// Include repeats, and name the corrections instead of applying them
     #[arg(long)]
     pub original: bool,
     /// The things, assets and properties.
@@ -154,6 +157,7 @@ pub fn run(command: &ReadingsCommand) -> Result<(), CliError> {
     match command {
         ReadingsCommand::Count(args) => super::block_on(start_counting(args))?,
         ReadingsCommand::Invalidate(args) => super::block_on(corrections::invalidate(args))?,
+        ReadingsCommand::Decode(args) => super::block_on(corrections::decode(args))?,
         ReadingsCommand::Corrections(args) => super::block_on(corrections::list(args))?,
         ReadingsCommand::Accept(args) => super::block_on(corrections::accept(args))?,
         ReadingsCommand::Withdraw(args) => super::block_on(corrections::withdraw(args))?,
@@ -242,7 +246,8 @@ async fn export(args: &ExportReadingsArgs, output: impl Write) -> Result<usize, 
     }
 
     let format = args.format.unwrap_or(ExportFormat::of_file(&args.file));
-    let mut writer = ReadingWriter::new(output, format).map_err(CliError::file("write", &args.file))?;
+    let start = if args.original { ReadingWriter::for_originals } else { ReadingWriter::new };
+    let mut writer = start(output, format).map_err(CliError::file("write", &args.file))?;
     let earliest = extent.from_block.to::<u64>();
     let head = extent.head.to::<u64>();
     let is_pruned = filter.private && earliest > 1;

@@ -38,6 +38,10 @@ pub use crate::IThings::BatchFault;
 /// `confirmations` argument of `ingest` concatenates them.
 pub const CONFIRMATION_BYTES: usize = 65;
 
+/// The delay from which queries mark a message's time as the arrival of a backlog. A gateway's estimate for a healthy
+/// source can exceed three minutes.
+pub const BACKLOG_SECONDS_MIN: u32 = 300;
+
 const _: () = assert!(Rules::LATEST.limits.batch_messages_max <= U256::BITS, "each entry needs a bit in a bitmap");
 
 const VERSION: u8 = 1;
@@ -106,7 +110,7 @@ pub struct Entry {
     /// The time at which the gateway received the message, or the one that the device signed, in Unix milliseconds.
     pub time_ms: u64,
     /// The number of seconds by which the device may have sent the message before that time. The chain ignores it.
-    /// The signers of a quorum may date the message that much earlier.
+    /// The signers of a quorum may date the message that much earlier, and queries mark a long delay as a backlog.
     pub delay_seconds: u32,
     /// Whether the gateway could not rule out that the message has been published before.
     pub possible_duplicate: bool,

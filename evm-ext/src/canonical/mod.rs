@@ -15,10 +15,13 @@
 //!   code can emit its logs. Nobody can impersonate another contract, thing or account.
 //! - The work is limited by [`pervade_chainspec::params::CANONICAL_WORK_PER_GAS`] and related constants. Items that
 //!   exceed the budget or fail to decode are skipped and reported as [`DecodeFailure`]s.
+mod backlogs;
 mod budget;
 mod mappings;
 #[cfg(test)]
 mod tests;
+
+pub use backlogs::mark_backlogs;
 
 use alloy_consensus::{Transaction as _, TxReceipt};
 use alloy_primitives::{Address, B256, Bytes, I256, Log};

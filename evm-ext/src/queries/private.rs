@@ -108,6 +108,11 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| pervade_precompiles::governance::acting_member(frame, account))
     }
 
+    /// Returns the member of an account, which never changes.
+    pub fn member_of(&mut self, account: Address) -> Result<Option<u32>, StorageError> {
+        self.read(|frame| pervade_precompiles::governance::member_of(frame, account))
+    }
+
     /// Returns the ID of the correction in each of up to `limit` changes, without the first `skip`.
     pub fn changed_corrections(&mut self, skip: u64, limit: usize) -> Result<Vec<u64>, StorageError> {
         self.read(|frame| things::changed_corrections(frame, skip, limit))

@@ -5,12 +5,15 @@ import type { ObservationEntry, RetainedHistory } from "../types";
 import { Time } from "./layout";
 import { Account, Source, Thing } from "./names";
 
-/** Shows the time of an observation, and marks a time that replaces the device's own and a possible duplicate. */
+/** Shows the time of an observation, and its marks. */
 export function ObservationTime({ entry }: { entry: ObservationEntry }) {
   return (
     <>
       <Time ms={observedAt(entry)} />
       {entry.observation.timeSource === "fallback" && <small title="The device's time is ambiguous, missing or implausible."> (substitute time)</small>}
+      {entry.observation.timeSource === "backlog" && <small title="The message has no timestamp, and may have waited at its source for five minutes or more."> (arrival of a backlog)</small>}
+      {entry.decodedBy && <small title="The owner has had the stored message decoded with a corrected mapping."> (decoded again by correction {Number(entry.decodedBy)})</small>}
+      {entry.correction && <small title="The owner says that this value is wrong."> (see correction {Number(entry.correction)})</small>}
       {entry.replayed && <small title="The owner had this message decoded again after correcting the mapping."> (replayed)</small>}
       {entry.possibleDuplicate && <small title="After a fault, the gateway could not rule out that this message had already been published."> (possible duplicate)</small>}
     </>

@@ -152,7 +152,7 @@ export function Preview({ choices, state: { draft, error, isCurrent } }: Omit<Fo
 
 function Decoded({ preview: { readings, rejections }, title }: { preview: MessagePreview; title?: string }) {
   const [first] = readings;
-  const time = first && { payload: dateTime(first.timeMs), message: "when the message arrives", fallback: "when the message arrives, because its own time is missing or implausible" }[first.timeSource];
+  const time = first && { payload: dateTime(first.timeMs), message: "when the message arrives", backlog: "when the message arrives", fallback: "when the message arrives, because its own time is missing or implausible" }[first.timeSource];
   return (
     <>
       {title && <h3>{title}</h3>}

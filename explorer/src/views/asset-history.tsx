@@ -104,7 +104,7 @@ function Timeline({ subject }: { subject: Hex }) {
   );
 }
 
-const ORIGINS = { observed: "", event: "from an event", call: "from a call", translation: "translated" };
+const ORIGINS = { observed: "", event: "from an event", call: "from a call", translation: "translated", redecoded: "decoded again" };
 
 function StepRow({ step: { entries, first }, chain }: { step: Step; chain?: Chain }) {
   return (

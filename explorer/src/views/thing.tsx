@@ -8,6 +8,7 @@ import { call } from "../rpc";
 import { AlarmPanel } from "../components/alarms";
 import { AgreementList } from "../agreements/list";
 import { Consumption } from "../components/consumption";
+import { Corrections } from "../components/corrections";
 import { Badge, Empty, ErrorMessage, DetailList, Panel, QueryView } from "../components/layout";
 import { Account, Thing, loadThing, titleOf } from "../components/names";
 import { Gaps, KeyForm, needsKey } from "../components/private";
@@ -50,6 +51,7 @@ function FleetDetails({ fleet }: { fleet: ThingRecord }) {
       <AgreementList filter={{ device: fleet.thing }} />
       {needsKey(error) ? <KeyForm /> : <ThingList scope={{ fleet: fleet.thing }} name={titleOf(fleet)} />}
       <AlarmPanel title="Alarms" selection={{ fleet: fleet.thing }} />
+      <Corrections scope={{ fleet: fleet.thing }} />
       <div class="columns">
         <div>
           <Triggers thing={fleet.thing} />
@@ -86,6 +88,7 @@ function ThingDetails({ thing }: { thing: ThingRecord }) {
       <Consumption meters={{ source: thing.thing }} />
       <AgreementList filter={{ device: thing.thing }} />
       <Readings source={thing.thing} fleet={thing.fleet} name={titleOf(thing)} latest={latest} />
+      <Corrections scope={{ source: thing.thing }} />
       <AlarmPanel title="Alarms" selection={{ thing: thing.thing }} />
       <Track latest={latest} source={thing.thing} />
       <div class="columns">

@@ -202,10 +202,11 @@ impl Archiver {
         next.caught_up_at = next.caught_up_at.filter(|_| next.next_block >= end);
         let mut partitions = BTreeMap::<_, Vec<_>>::new();
         for row in events.iter().filter_map(Row::of) {
-            partitions.entry((row.day(), row.stream().is_some())).or_default().push(row);
+            partitions.entry((row.day(), row.stream().is_some(), row.event.decoded_by())).or_default().push(row);
         }
-        for ((day, _), rows) in partitions {
-            let contents = Contents::Readings { day, streams: rows.iter().filter_map(Row::stream).collect() };
+        for ((day, _, decoded_by), rows) in partitions {
+            let contents =
+                Contents::Readings { day, streams: rows.iter().filter_map(Row::stream).collect(), decoded_by };
             next.files.push(archive.stage(next.segment, contents, table::encode(rows).map_err(malformed)?).await?);
         }
         next.corrections = corrections::among(&events)?;

@@ -48,7 +48,7 @@ impl Erased {
     /// Selects the tombstones that can apply to a file.
     fn in_file(tombstones: &[Tombstone], contents: &Contents) -> Option<Self> {
         let (streams, days, block) = match contents {
-            Contents::Readings { day, streams } if !streams.is_empty() => (streams, [*day; 2], 0),
+            Contents::Readings { day, streams, .. } if !streams.is_empty() => (streams, [*day; 2], 0),
             Contents::Bills { streams: Some(streams), days, block, .. } => (streams, *days, *block),
             _ => return None,
         };
@@ -134,7 +134,10 @@ mod tests {
             let spared = vec![SparedDays { device: Some(held), first_day: format_day(11), last_day: format_day(20) }];
             let tombstone =
                 Tombstone { stream, device: named, first_day, last_day, through_batch: 5, spared, block: 1 };
-            let erased = Erased::in_file(&[tombstone], &Contents::Readings { day, streams: [stream, other].into() });
+            let erased = Erased::in_file(
+                &[tombstone],
+                &Contents::Readings { day, streams: [stream, other].into(), decoded_by: None },
+            );
             erased.is_some_and(|erased| erased.covers(stream, device, batch) && !erased.covers(other, device, batch))
         };
         assert_eq!([9, 10, 11, 12].map(|day| covers(Some(device), day, device, 5)), [false, true, true, false]);

@@ -58,7 +58,7 @@ enum Command {
         /// Include private readings
         #[arg(long)]
         private: bool,
-        /// Include the readings that corrections have marked as invalid
+        /// Name the corrections instead of applying them
         #[arg(long)]
         original: bool,
     },

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The directories whose files the manifests list.
-pub(crate) const DATA_DIRECTORIES: [&str; 5] = ["readings/", "blocks/", "receipts/", "bills/", PRIVATE];
+pub(crate) const DATA_DIRECTORIES: [&str; 6] = ["readings/", "decoded/", "blocks/", "receipts/", "bills/", PRIVATE];
 
 /// The partition of 2100-01-01, which also has all later days. Otherwise, one device with a wrong clock could name a
 /// partition that makes ClickHouse fail to query the others.
@@ -121,6 +121,9 @@ pub(crate) enum Contents {
     Readings {
         day: u32,
         streams: BTreeSet<B256>,
+        /// The correction that has decoded them again.
+        #[serde(default, rename = "decodedBy", skip_serializing_if = "Option::is_none")]
+        decoded_by: Option<u64>,
     },
     /// The IDs of private fleets.
     Fleets {
@@ -143,9 +146,10 @@ impl ArchivedFile {
         match &self.contents {
             Contents::Blocks { first, last } => format!("blocks/{first:012}-{last:012}.rlp.gz"),
             Contents::Receipts { first, last } => format!("receipts/{first:012}-{last:012}.rlp.gz"),
-            Contents::Readings { day, streams } => {
+            Contents::Readings { day, streams, decoded_by } => {
                 let root = if streams.is_empty() { "" } else { PRIVATE };
-                format!("{root}readings/date={}/{name}.parquet", format_day(PARTITION_DAY_MAX.min(*day)))
+                let table = decoded_by.map_or_else(|| "readings".to_owned(), |id| format!("decoded/decoded_by={id}"));
+                format!("{root}{table}/date={}/{name}.parquet", format_day(PARTITION_DAY_MAX.min(*day)))
             }
             Contents::Fleets { .. } => format!("{PRIVATE}fleets/{name}.json"),
             Contents::Bills { agreement, streams, .. } => {
@@ -172,7 +176,7 @@ mod tests {
     #[test]
     fn distant_days_share_the_last_partition() {
         let partition = |day| {
-            let contents = Contents::Readings { day, streams: BTreeSet::new() };
+            let contents = Contents::Readings { day, streams: BTreeSet::new(), decoded_by: None };
             ArchivedFile { segment: 1, sha256: B256::ZERO, contents }.path()[14..24].to_owned()
         };
         let days = [PARTITION_DAY_MAX - 1, PARTITION_DAY_MAX, PARTITION_DAY_MAX + 1];

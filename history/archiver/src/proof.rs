@@ -147,7 +147,7 @@ pub async fn prove_readings(
         return Err(invalid("a proof needs one --thing, one --subject or both, and no --property"));
     }
 
-    query.scan(archive, |events| found.add(events, query).map(ControlFlow::Continue)).await?;
+    query.scan(archive, |id| id.is_none(), |events| found.add(events, query).map(ControlFlow::Continue)).await?;
     let assets = filter.subject.iter().map(|asset| pervade_semantics::canonical(asset).into_owned());
     found.labels.extend(assets.map(|asset| (keccak256(&asset), asset)));
     let selection = BundleSelection {

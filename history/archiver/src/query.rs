@@ -1,19 +1,22 @@
 //! Selects readings from an archive, and exports them.
 use crate::{
-    Archive, corrections,
+    Archive,
+    corrections::Corrections,
     error::{Result, invalid, malformed},
     fleets,
     manifest::Contents,
     table::{self, Row},
 };
 use alloy_primitives::B256;
-use pervade_contracts::{Rules, corrections::InvalidRanges, private::DAY_SECONDS, thing_name};
+use pervade_contracts::{Rules, private::DAY_SECONDS, thing_name};
+use pervade_rpc_types::CorrectionStatus;
 use pervade_semantics::parse_rfc3339;
-use pervade_sinks::{Event, ExportFormat, ReadingFilter, ReadingWriter, clamped_rfc3339};
+use pervade_sinks::{Body, Event, ExportFormat, ReadingFilter, ReadingWriter, clamped_rfc3339};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io::Write,
     ops::{ControlFlow, Range},
+    sync::Arc,
 };
 
 /// The most by which a reading is normally dated ahead of its block, as a node assumes for blocks that it never had.
@@ -37,7 +40,7 @@ pub struct ReadingQuery {
     /// Whether to include private readings.
     #[arg(skip)]
     pub private: bool,
-    /// Whether an export includes the readings that corrections have marked as invalid. A proof always does.
+    /// Whether an export applies no correction. A proof never does.
     #[arg(skip)]
     pub original: bool,
 }
@@ -100,10 +103,12 @@ impl ReadingQuery {
         }
     }
 
-    /// Calls `visit` with the matching readings of each segment, in chain order, until it breaks.
+    /// Calls `visit` with the matching readings of each segment, in chain order, until it breaks. `reads` selects the
+    /// files by the correction that has decoded them again, if any.
     pub(crate) async fn scan(
         &self,
         archive: &Archive,
+        reads: impl Fn(Option<u64>) -> bool,
         mut visit: impl FnMut(&[Event]) -> Result<ControlFlow<()>>,
     ) -> Result<()> {
         let times = self.from.unwrap_or(0)..self.to.unwrap_or(u64::MAX);
@@ -129,8 +134,8 @@ impl ReadingQuery {
         let mut files = archive.files();
         let days = self.days();
         files.retain(|file| match &file.contents {
-            Contents::Readings { day, streams } => {
-                days.contains(&u64::from(*day)) && (self.private || streams.is_empty())
+            Contents::Readings { day, streams, decoded_by } => {
+                reads(*decoded_by) && days.contains(&u64::from(*day)) && (self.private || streams.is_empty())
             }
             _ => false,
         });
@@ -139,7 +144,12 @@ impl ReadingQuery {
         for segment in files.chunk_by(|one, other| one.segment == other.segment) {
             let mut found = Vec::new();
             for file in segment {
-                for event in table::decode(archive.read(file).await?).map_err(malformed)? {
+                for mut event in table::decode(archive.read(file).await?).map_err(malformed)? {
+                    if let (Contents::Readings { decoded_by: id @ Some(_), .. }, Body::Reading(reading)) =
+                        (&file.contents, &mut event.body)
+                    {
+                        Arc::make_mut(&mut reading.field).decoded_by = *id;
+                    }
                     let Some(row) = Row::of(&event) else { continue };
                     let mut is_match = things.is_empty();
                     for thing in &mut things {
@@ -181,7 +191,7 @@ impl ReadingQuery {
             remove_names(&mut unseen, events);
             Ok(if unseen.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         };
-        all.scan(archive, visit).await?;
+        all.scan(archive, |_| true, visit).await?;
 
         let hashes = self.filter.without_things();
         let subjects = self.filter.subject.iter().zip(&hashes.subject).map(|named| ("--subject", named));
@@ -193,6 +203,33 @@ impl ReadingQuery {
             ))),
         }
     }
+}
+
+/// What the readings that replace each other have in common: their thing, time and block.
+type Moment = (B256, u64, u64);
+
+fn moment_of(row: Row<'_>) -> Moment {
+    (row.source.thing, row.event.time_ms, row.event.id.block)
+}
+
+/// Returns the newest of some corrections that has readings for each moment of a query.
+async fn newest_decodings(
+    archive: &Archive,
+    query: &ReadingQuery,
+    ids: &BTreeSet<u64>,
+) -> Result<BTreeMap<Moment, u64>> {
+    let mut newest = BTreeMap::new();
+    // New values also replace those of other subjects and properties. A thing without any is no mistake here.
+    let all = ReadingQuery { filter: ReadingFilter::default(), ..query.clone() };
+    let visit = |events: &[Event]| {
+        for row in events.iter().filter_map(Row::of) {
+            let known = newest.entry(moment_of(row)).or_default();
+            *known = row.event.decoded_by().unwrap_or_default().max(*known);
+        }
+        Ok(ControlFlow::Continue(()))
+    };
+    all.scan(archive, |id| id.is_some_and(|id| ids.contains(&id)), visit).await?;
+    Ok(newest)
 }
 
 /// Removes the subjects and properties of readings from a set.
@@ -216,7 +253,7 @@ pub async fn export(
 ) -> Result<usize> {
     query.filter.check_owner().map_err(|error| invalid(error.to_string()))?;
     let gaps: usize = archive.manifests().iter().map(|manifest| manifest.private_gaps).sum();
-    let delayed_streams = archive.last()?.cursor()?.delayed.len();
+    let delayed_streams = archive.last()?.cursor()?.delayed.keys().filter(|it| it.correction.is_none()).count();
     if query.private && gaps + delayed_streams > 0 {
         tracing::warn!(
             gaps,
@@ -234,26 +271,37 @@ pub async fn export(
     if archive.manifests().iter().any(|manifest| manifest.has_skipped_events) {
         tracing::warn!("the archive lacks the readings of contract events that used too little gas");
     }
-    let mut writer = ReadingWriter::new(output, format)?;
+    let start = if query.original { ReadingWriter::for_originals } else { ReadingWriter::new };
+    let mut writer = start(output, format)?;
     let mut count = 0;
     writer.write(&[])?;
     let names = query.filter.without_things();
     let mut unseen = BTreeSet::from_iter(names.subject.into_iter().chain(names.property));
-    let invalid = if query.original { InvalidRanges::default() } else { corrections::applied(archive)? };
+
+    let applied = if query.original { &[][..] } else { &[CorrectionStatus::Applied] };
+    let applied = Corrections::with_status(archive, applied)?;
+    let marked = [CorrectionStatus::Pending, CorrectionStatus::Applied];
+    let marked = Corrections::with_status(archive, if query.original { &marked } else { &marked[..1] })?;
+    let redecodings = applied.redecoding_ids();
+    let newest = newest_decodings(archive, query, &redecodings).await?;
     let write = |events: &[Event]| {
         remove_names(&mut unseen, events);
-        let is_invalid = |event: &Event| {
-            Row::of(event).is_some_and(|Row { source, reading, .. }| {
-                invalid.covering(source.thing, reading.field.fleet, reading.field.property, event.time_ms).is_some()
-            })
-        };
-        for valid in events.split(is_invalid).filter(|run| !run.is_empty()) {
-            count += valid.len();
-            writer.write(valid)?;
+        let mut shown = Vec::new();
+        for row in events.iter().filter_map(Row::of) {
+            if applied.invalidating(row).is_some() || newest.get(&moment_of(row)).copied() != row.event.decoded_by() {
+                continue;
+            }
+            let mut event = row.event.clone();
+            if let (id @ Some(_), Body::Reading(reading)) = (marked.covering(row), &mut event.body) {
+                Arc::make_mut(&mut reading.field).correction = id;
+            }
+            shown.push(event);
         }
+        count += shown.len();
+        writer.write(&shown)?;
         Ok(ControlFlow::Continue(()))
     };
-    query.scan(archive, write).await?;
+    query.scan(archive, |id| id.is_none_or(|id| redecodings.contains(&id)), write).await?;
     query.check_names(archive, unseen).await?;
     Ok(count)
 }

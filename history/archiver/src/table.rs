@@ -247,6 +247,8 @@ fn parse_field(cells: [Option<&str>; 8], possible_duplicate: bool) -> Option<Arc
         time_source: parse(time_source)?,
         trust_level: parse(trust_level)?,
         possible_duplicate,
+        correction: None,
+        decoded_by: None,
     }))
 }
 
@@ -295,6 +297,8 @@ mod tests {
             time_source: Default::default(),
             trust_level: Default::default(),
             possible_duplicate: is_odd,
+            correction: None,
+            decoded_by: None,
         };
         let private = is_odd.then_some(BatchPosition { device: thing, message: 255, value: 7 });
         let batch = is_odd.then_some(PrivateBatch { number: 9, day: 19_675 });

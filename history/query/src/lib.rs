@@ -9,7 +9,7 @@
 //! # Invariants
 //!
 //! - Missing history never looks like an absence of observations. A query fails or reports a gap instead.
-//! - Readers of both stores get what they leave out from [`corrections`]. Proofs and bills never ask.
+//! - Readers of both stores get what they leave out and replace from [`corrections`]. Proofs and bills never ask.
 //! - A query reads the private store only if its caller has passed `has_private_role`.
 //! - The size of every page, and the work to find it, have a limit.
 //! - Every function can block, and some need a Tokio runtime to wait for the private store. Call them on its blocking

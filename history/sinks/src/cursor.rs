@@ -8,16 +8,27 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 /// cannot grow the cursor beyond the size of a request, which would stop every member's events.
 pub(crate) const DELAYED_STREAMS_MAX: usize = 1_024;
 
-/// Private readings that have a position of their own, because one of their batches was missing or slow to read.
+/// Readings that have a position of their own: private ones of which a batch was missing or slow to read, or those that a
+/// correction has decoded again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Backlog {
     /// The member that owns them.
     pub owner: u32,
     /// Their stream, or `None` for all of the member's streams that have no backlog of their own.
     pub stream: Option<B256>,
+    /// The correction whose readings they are. Such a backlog has the owner 0, which is no member, and no stream.
+    pub correction: Option<u64>,
 }
 
 impl Backlog {
+    pub(crate) const fn private(owner: u32, stream: Option<B256>) -> Self {
+        Self { owner, stream, correction: None }
+    }
+
+    pub(crate) const fn of_correction(id: u64) -> Self {
+        Self { owner: 0, stream: None, correction: Some(id) }
+    }
+
     const fn of_owner(self) -> Self {
         Self { stream: None, ..self }
     }
@@ -25,14 +36,15 @@ impl Backlog {
 
 /// The events that have been delivered.
 ///
-/// As text, it is `next`, followed by ` #NUMBER:HASH` for the last block, and ` MEMBER[:STREAM]@EVENT` for each backlog.
+/// As text, it is `next`, followed by ` #NUMBER:HASH` for the last block, and ` MEMBER[:STREAM]@EVENT` or
+/// ` cCORRECTION@EVENT` for each backlog.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor {
     /// The position before which all events have been delivered, except for the delayed ones.
     pub next: EventId,
     /// The last block that has been read, by which a node notices that the events came from another history.
     pub last_block: Option<KnownBlock>,
-    /// The private readings that have only been delivered up to an earlier position.
+    /// The readings that have only been delivered up to an earlier position.
     pub delayed: BTreeMap<Backlog, EventId>,
 }
 
@@ -74,9 +86,15 @@ impl Cursor {
         }
     }
 
-    /// Returns the first block that has not been delivered completely.
+    /// Returns the first block that has not been delivered completely. A correction only needs the blocks that a node has.
     pub fn first_block(&self) -> u64 {
-        self.delayed.values().fold(self.next.block, |block, from| block.min(from.block))
+        let private = self.delayed.iter().filter(|(backlog, _)| backlog.correction.is_none());
+        private.fold(self.next.block, |block, (_, from)| block.min(from.block))
+    }
+
+    /// Returns whether everything up to a block has been delivered.
+    pub(crate) fn is_past(&self, block: u64) -> bool {
+        self.first_block() > block && self.delayed.keys().all(|backlog| backlog.correction.is_none())
     }
 
     /// Checks a stored cursor for damage that would skip events, because one in a database or from release 0.4.0 has no
@@ -115,9 +133,10 @@ impl fmt::Display for Cursor {
         if let Some(KnownBlock { number, hash }) = self.last_block {
             write!(formatter, " #{number}:{hash}")?;
         }
-        self.delayed.iter().try_for_each(|(Backlog { owner, stream }, from)| match stream {
-            Some(stream) => write!(formatter, " {owner}:{stream}@{from}"),
-            None => write!(formatter, " {owner}@{from}"),
+        self.delayed.iter().try_for_each(|(Backlog { owner, stream, correction }, from)| match (correction, stream) {
+            (Some(id), _) => write!(formatter, " c{id}@{from}"),
+            (None, Some(stream)) => write!(formatter, " {owner}:{stream}@{from}"),
+            (None, None) => write!(formatter, " {owner}@{from}"),
         })
     }
 }
@@ -131,10 +150,13 @@ impl FromStr for Cursor {
         let last_block = parts.next_if(|part| part.starts_with('#')).map(parse_block).transpose()?;
         let delayed = parts.map(|part| {
             let parsed = part.split_once('@').and_then(|(backlog, from)| {
+                if let Some(id) = backlog.strip_prefix('c') {
+                    return Some((Backlog::of_correction(id.parse().ok()?), from.parse().ok()?));
+                }
                 let mut names = backlog.splitn(2, ':');
                 let owner = names.next()?.parse().ok()?;
                 let stream = names.next().map(str::parse).transpose().ok()?;
-                Some((Backlog { owner, stream }, from.parse().ok()?))
+                Some((Backlog::private(owner, stream), from.parse().ok()?))
             });
             parsed.ok_or_else(|| format!("`{part}` does not have the form MEMBER[:STREAM]@EVENT"))
         });
@@ -186,7 +208,7 @@ mod tests {
         // A node that is catching up is no damage.
         let mut cursor = Cursor { last_block, ..at(12).into() };
         assert_eq!(cursor.check(3, at(0)), Ok(()));
-        cursor.delayed.insert(Backlog { owner: 1, stream: None }, at(13));
+        cursor.delayed.insert(Backlog::private(1, None), at(13));
         assert!(cursor.check(30, at(0)).is_err());
     }
 }

@@ -113,6 +113,19 @@ impl Event {
         matches!(self.body, Body::Reading(_))
     }
 
+    /// Returns the correction that has decoded a reading again.
+    pub fn decoded_by(&self) -> Option<u64> {
+        match &self.body {
+            Body::Reading(reading) => reading.field.decoded_by,
+            Body::Record(..) => None,
+        }
+    }
+
+    /// Returns the ID that targets see. A reading that is decoded again can have the position of an original one.
+    pub(crate) fn unique_id(&self) -> String {
+        self.decoded_by().map_or_else(|| self.id.to_string(), |correction| format!("{}-c{correction}", self.id))
+    }
+
     /// Returns whether the event is a gap in the readings of a contract, and not in those of a private stream.
     pub fn is_public_gap(&self) -> bool {
         matches!(&self.body, Body::Record(RecordKind::Gap, members) if members.get("stream").is_none_or(Value::is_null))
@@ -160,7 +173,14 @@ impl Event {
             data["batch"] = json!(batch.number);
             data["day"] = json!(format_day(batch.day));
         }
-        data["id"] = json!(self.id.to_string());
+        if let Body::Reading(Reading { field, .. }) = &self.body {
+            for (member, correction) in [("correction", field.correction), ("decodedBy", field.decoded_by)] {
+                if let Some(id) = correction {
+                    data[member] = json!(id);
+                }
+            }
+        }
+        data["id"] = json!(self.unique_id());
         data["time"] = json!(clamped_rfc3339(self.time_ms));
         data["blockNumber"] = json!(self.id.block);
         data["transactionIndex"] = json!(self.id.transaction);
@@ -171,16 +191,16 @@ impl Event {
     }
 
     /// Returns the CloudEvents that deliver the event, with their IDs. Only a large erasure needs more than one.
-    pub(crate) fn cloud_events(&self, genesis_hash: B256) -> Vec<(EventId, Vec<u8>)> {
+    pub(crate) fn cloud_events(&self, genesis_hash: B256) -> Vec<(String, Vec<u8>)> {
         let Body::Record(RecordKind::Erasure, members) = &self.body else {
-            return vec![(self.id, self.cloud_event(genesis_hash))];
+            return vec![(self.unique_id(), self.cloud_event(genesis_hash))];
         };
         let mut encoded = Vec::new();
         for (index, members) in (0..).zip(erasure_parts::split(members)) {
             let id = EventId { index, ..self.id };
             let body = Body::Record(RecordKind::Erasure, members);
             let part = Self { id, time_ms: self.time_ms, source: self.source.clone(), body };
-            encoded.push((id, part.cloud_event(genesis_hash)));
+            encoded.push((part.unique_id(), part.cloud_event(genesis_hash)));
         }
         encoded
     }
@@ -188,6 +208,8 @@ impl Event {
     /// Returns the event in the structured JSON format of CloudEvents 1.0.
     fn cloud_event(&self, genesis_hash: B256) -> Vec<u8> {
         let kind = match self.body {
+            // A receiver that knows no corrections must not count these next to the originals.
+            Body::Reading(_) if self.decoded_by().is_some() => "pervade.decoded-reading.v1",
             Body::Reading(_) => "pervade.reading.v1",
             Body::Record(RecordKind::Firing, _) => "pervade.firing.v1",
             Body::Record(RecordKind::Request, _) => "pervade.request.v1",
@@ -198,7 +220,7 @@ impl Event {
             Body::Record(RecordKind::Gap, _) => "pervade.gap.v1",
         };
         let event = json!({
-            "specversion": "1.0", "id": self.id.to_string(), "source": format!("urn:pervade:{genesis_hash}"),
+            "specversion": "1.0", "id": self.unique_id(), "source": format!("urn:pervade:{genesis_hash}"),
             "type": kind, "subject": self.key(), "time": clamped_rfc3339(self.time_ms),
             "datacontenttype": "application/json", "data": self.data(),
         });
@@ -221,6 +243,8 @@ pub(crate) mod tests {
             time_source: Default::default(),
             trust_level: Default::default(),
             possible_duplicate: false,
+            correction: None,
+            decoded_by: None,
         };
         Event {
             id: EventId { block: 12, transaction: 1, log: Some(0), index: 2, private: None },

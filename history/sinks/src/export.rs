@@ -39,7 +39,10 @@ impl ExportFormat {
 }
 
 /// A buffered writer of readings.
-pub struct ReadingWriter<'a>(Output<Box<dyn Write + 'a>>);
+pub struct ReadingWriter<'a> {
+    output: Output<Box<dyn Write + 'a>>,
+    has_marks: bool,
+}
 
 enum Output<W: Write> {
     Csv(CsvWriter<W>),
@@ -52,13 +55,25 @@ impl<'a> ReadingWriter<'a> {
     /// # Errors
     /// Returns an error if the header cannot be written.
     pub fn new(output: impl Write + 'a, format: ExportFormat) -> io::Result<Self> {
+        Self::start(output, format, false)
+    }
+
+    /// Starts a file of original readings, whose last column names the correction that covers each.
+    ///
+    /// # Errors
+    /// Returns an error if the header cannot be written.
+    pub fn for_originals(output: impl Write + 'a, format: ExportFormat) -> io::Result<Self> {
+        Self::start(output, format, true)
+    }
+
+    fn start(output: impl Write + 'a, format: ExportFormat, has_marks: bool) -> io::Result<Self> {
         let output: Box<dyn Write + 'a> = Box::new(output);
         if format == ExportFormat::Jsonl {
-            return Ok(Self(Output::Jsonl(BufWriter::new(output))));
+            return Ok(Self { output: Output::Jsonl(BufWriter::new(output)), has_marks });
         }
         let mut writer = CsvWriter::new(output);
-        writer.write_row(COLUMNS)?;
-        Ok(Self(Output::Csv(writer)))
+        writer.write_row(COLUMNS.into_iter().chain(has_marks.then_some("correction")))?;
+        Ok(Self { output: Output::Csv(writer), has_marks })
     }
 
     /// Writes the readings among `events`, and flushes the output.
@@ -69,7 +84,7 @@ impl<'a> ReadingWriter<'a> {
         for event in events {
             let (Body::Reading(reading), Some(source)) = (&event.body, &event.source) else { continue };
             let field = &reading.field;
-            match &mut self.0 {
+            match &mut self.output {
                 Output::Jsonl(output) => writeln!(output, "{}", event.data())?,
                 Output::Csv(output) => {
                     let row = [
@@ -83,14 +98,15 @@ impl<'a> ReadingWriter<'a> {
                         source.thing.to_string(),
                         reading.subject.to_string(),
                         event.id.block.to_string(),
-                        event.id.to_string(),
+                        event.unique_id(),
                         field.time_source.as_str().to_owned(),
                     ];
-                    output.write_row(row)?;
+                    let mark = || field.correction.map(|id| id.to_string()).unwrap_or_default();
+                    output.write_row(row.into_iter().chain(self.has_marks.then(mark)))?;
                 }
             }
         }
-        match &mut self.0 {
+        match &mut self.output {
             Output::Csv(output) => output.flush(),
             Output::Jsonl(output) => output.flush(),
         }

@@ -10,8 +10,8 @@ use futures_util::future::BoxFuture;
 use pervade_client::{ClientError, HttpRpcClient, rpc::decode_result};
 use pervade_contracts::private::day_of;
 use pervade_rpc_types::{
-    BatchPosition, BatchReadings, CompactReading, EventDetail, EventFilter, EventKind, EventPage, HistoryGap,
-    KnownBlock, LoggedEvent, SinkProblem, SparedDays,
+    BatchPosition, BatchReadings, CompactReading, CorrectionChange, EventDetail, EventFilter, EventKind, EventPage,
+    HistoryGap, KnownBlock, LoggedEvent, SinkProblem, SparedDays,
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json, value::RawValue};
@@ -88,6 +88,8 @@ pub struct Batch {
     pub rejected: Vec<HistoryGap>,
     /// The first block with private readings that were granted after the feed had passed them. `events` has their gaps.
     pub first_passed_block: Option<u64>,
+    /// The first event after which a correction has readings to deliver, and that correction.
+    redecoding: Option<(EventId, u64)>,
 }
 
 impl Batch {
@@ -105,7 +107,19 @@ impl Batch {
             stalled: BTreeMap::new(),
             rejected: Vec::new(),
             first_passed_block: None,
+            redecoding: None,
         }
+    }
+
+    /// Ends the batch with the first correction that adds readings, and makes those a backlog. A target can save its
+    /// position within a batch, but saves a new backlog only at the end.
+    fn open_correction(&mut self) {
+        let Some((event, id)) = self.redecoding else { return };
+        self.events.retain(|earlier| earlier.id <= event);
+        self.next = EventId { index: 1, ..event };
+        self.waiting_for = None;
+        self.slow_owner = None;
+        self.delayed.insert(Backlog::of_correction(id), EventId::start_of(1));
     }
 
     /// Returns the position after this batch.
@@ -176,23 +190,28 @@ impl Feed {
 
     /// Returns the next batches from a cursor on, and moves the cursor past them. Unlike [`Self::read`], it passes the
     /// private readings of a stream whose data is missing, and returns them once they have arrived. It also passes
-    /// those of an owner whose messages are slow to read, and returns one page of them per call.
+    /// those of an owner whose messages are slow to read, and returns one page of them per call. The readings
+    /// that a correction decodes again follow that correction in the same way.
     ///
     /// # Errors
     /// See [`Self::read`]. It also fails if the node has replaced the cursor's last block. The cursor is then unchanged.
     pub async fn advance(&mut self, cursor: &mut Cursor) -> Result<Vec<Batch>, SinkError> {
         // The main read leaves out every backlog, so that none of them can hold it up.
         let streams: BTreeSet<B256> = cursor.delayed.keys().filter_map(|backlog| backlog.stream).collect();
-        let except_owners = cursor.delayed.keys().filter(|it| it.stream.is_none()).map(|it| it.owner).collect();
+        let owners = cursor.delayed.keys().filter(|it| it.stream.is_none() && it.correction.is_none());
+        let except_owners = owners.map(|it| it.owner).collect();
         let filter = EventFilter {
             except_owners,
             except_streams: streams.clone(),
             known_block: cursor.last_block,
             ..self.filter.clone()
         };
-        let main = Batch { delayed: cursor.delayed.clone(), ..self.read_with(filter, cursor.next).await? };
+        let mut main = Batch { delayed: cursor.delayed.clone(), ..self.read_with(filter, cursor.next).await? };
+        if self.filter.kinds.contains(&EventKind::Reading) {
+            main.open_correction();
+        }
         self.note_head(main.head, cursor);
-        let slow = main.slow_owner.map(|owner| Backlog { owner, stream: None });
+        let slow = main.slow_owner.map(|owner| Backlog::private(owner, None));
         let mut end = main.end();
         let left_behind = main.waiting_for.or(slow);
 
@@ -208,20 +227,23 @@ impl Feed {
         for _ in 0..BACKLOG_READS_MAX {
             let Some((backlog, from)) = turns.find(|(backlog, _)| !slow_owners.contains(&backlog.owner)) else { break };
             self.last_turn = Some(backlog);
-            let filter = EventFilter {
-                kinds: vec![EventKind::Reading],
-                contract: Vec::new(),
-                only_owner: Some(backlog.owner),
-                only_stream: backlog.stream,
-                except_streams: if backlog.stream.is_none() { streams.clone() } else { BTreeSet::new() },
-                ..self.filter.clone()
+            let filter = match backlog.correction {
+                Some(id) => EventFilter { correction: Some(U64::from(id)), ..self.filter.clone() },
+                None => EventFilter {
+                    kinds: vec![EventKind::Reading],
+                    contract: Vec::new(),
+                    only_owner: Some(backlog.owner),
+                    only_stream: backlog.stream,
+                    except_streams: if backlog.stream.is_none() { streams.clone() } else { BTreeSet::new() },
+                    ..self.filter.clone()
+                },
             };
             let mut late = self.read_with(filter, from).await?;
             slow_owners.extend(late.slow_owner);
             if late.next > from || late.waiting_for.is_none() {
                 end.catch_up(backlog, late.next);
             }
-            let missing = late.waiting_for;
+            let missing = late.waiting_for.filter(|_| backlog.correction.is_none());
             if end.delayed.get(&backlog) != Some(&from) {
                 late.events.retain(|event| event.id < end.next);
                 batches.push(Batch {
@@ -296,6 +318,7 @@ impl Feed {
 
         let mut events = Vec::with_capacity(page.blocks.iter().map(|block| block.readings.len()).sum());
         let mut passed_blocks = Vec::new();
+        let mut redecoding = None;
         for block in page.blocks {
             let number = block.number.to();
             let block_time_ms = block.timestamp.to::<u64>().saturating_mul(1_000);
@@ -316,6 +339,12 @@ impl Feed {
                     }
                     passed_blocks.push(batch_block);
                 }
+                if let EventDetail::Correction(change) = &log.detail
+                    && change.adds_readings
+                {
+                    let event = EventId::of_log(number, log.transaction, log.log);
+                    redecoding = redecoding.or(Some((event, change.correction.id.to())));
+                }
                 events.push(self.expand(number, block_time_ms, log));
             }
         }
@@ -329,8 +358,9 @@ impl Feed {
             head: page.head.to(),
             delayed: BTreeMap::new(),
             rejected: page.rejected,
+            redecoding,
             first_passed_block: passed_blocks.into_iter().min(),
-            waiting_for: page.waiting_for_owner.map(|owner| Backlog { owner, stream: page.waiting_for }),
+            waiting_for: page.waiting_for_owner.map(|owner| Backlog::private(owner, page.waiting_for)),
             slow_owner: page.slow_owner,
             stalled: page.stalled.iter().map(|(stream, block)| (*stream, block.to::<u64>())).collect(),
         })
@@ -403,11 +433,12 @@ impl Feed {
                 });
                 (RecordKind::Gap, members)
             }
-            EventDetail::Correction(it) => {
+            EventDetail::Correction(CorrectionChange { correction: it, .. }) => {
                 let members = json!({
                     "correctionId": it.id.to::<u64>(), "thing": it.thing, "device": it.device, "propertyId": it.property,
                     "fromTime": clamped_rfc3339(it.from_time_ms.to()), "toTime": clamped_rfc3339(it.to_time_ms.to()),
                     "author": it.author, "reason": it.reason, "status": it.status,
+                    "mappingId": it.mapping_id, "beforeBlock": it.before_block.map(|block| block.to::<u64>()),
                 });
                 (RecordKind::Correction, members)
             }
@@ -522,13 +553,13 @@ mod tests {
                 ..EventPage::default()
             }
         }));
-        let [owner, stream] = [None, Some(STREAM)].map(|stream| Backlog { owner: 1, stream });
+        let [owner, stream] = [None, Some(STREAM)].map(|stream| Backlog::private(1, stream));
         let next = EventId::start_of(10);
         let missing = Some(EventId::start_of(5));
         for (first, others) in [(3, 0), (5, 0), (3, DELAYED_STREAMS_MAX - 1), (3, DELAYED_STREAMS_MAX)] {
             let mut cursor = Cursor { delayed: BTreeMap::from([(owner, EventId::start_of(first))]), ..next.into() };
             let names = (0..others).map(|index| B256::left_padding_from(&index.to_be_bytes()));
-            cursor.delayed.extend(names.map(|name| (Backlog { owner: 1, stream: Some(name) }, next)));
+            cursor.delayed.extend(names.map(|name| (Backlog::private(1, Some(name)), next)));
             let mut feed = Feed::new(node.clone(), EventFilter::default());
             let mut saved = cursor.clone();
             for _ in 0..2 {

@@ -190,7 +190,7 @@ impl Sink {
             self.first_omitted = target.first_omitted_block();
             let from = self.start(&**node, &mut *target, genesis_hash).await?;
             self.report(&**node, Some(from.first_block())).await;
-            if last.is_some_and(|last| from.first_block() > last) {
+            if last.is_some_and(|last| from.is_past(last)) {
                 return Ok(());
             }
             let feed = Feed::new(node.clone(), filter.clone()).with_contracts(self.contracts.clone());
@@ -217,7 +217,7 @@ impl Sink {
 
                 let cursor = target.cursor().unwrap_or_default();
                 let end = batch.end();
-                let is_last = last.is_some_and(|last| end.first_block() > last);
+                let is_last = last.is_some_and(|last| end.is_past(last));
                 // After a failure, only a successful write shows that the target has recovered.
                 let is_due = is_last || self.failure.is_some() || saved.elapsed() >= EMPTY_SAVE_PERIOD;
                 if !batch.events.is_empty() || cursor.delayed != end.delayed || (is_due && cursor.next < end.next) {

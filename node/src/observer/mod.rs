@@ -19,13 +19,13 @@ use crate::NodeError;
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolEvent;
 use pervade_chainspec::{
-    ChainSpec,
+    ChainSpec, ProtocolVersion,
     params::{SEMANTICS_ADDRESS, THINGS_ADDRESS},
 };
 use pervade_contracts::IThings;
 use pervade_evm_ext::{
     MappingCache, StoredMapping, binding,
-    canonical::{CanonicalContext, binding_topics, bindings_of, interpret_block, replaced_bindings},
+    canonical::{CanonicalContext, binding_topics, bindings_of, interpret_block, mark_backlogs, replaced_bindings},
     mapping, mapping_bytes, things,
 };
 use pervade_rpc::ObservedBlock;
@@ -143,6 +143,10 @@ impl Observer {
         let block = self.storage.block(number)?.ok_or(StorageError::UnknownBlock { number })?;
         let receipts = self.storage.receipts(number)?.ok_or(StorageError::UnknownBlock { number })?;
         let mut canonical = interpret_block(&block, &receipts, &mut ObserverContext { observer: self, number })?;
+        // Release 0.4.0 cannot read the mark, and an operator can go back to it until version 4 is active.
+        if self.spec.version_of(block.header()) > ProtocolVersion::V3 {
+            mark_backlogs(&block.block.body.transactions, &mut canonical.records.observations);
+        }
         for failure in &canonical.failures {
             tracing::debug!(
                 height = number,

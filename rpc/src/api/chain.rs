@@ -75,12 +75,7 @@ pub(crate) struct Namespaces {
 impl Api {
     /// Creates the shared state. The current Tokio runtime runs the heavy calls on its blocking threads and removes
     /// idle filters.
-    pub(crate) fn new(
-        context: RpcContext,
-        config: &RpcConfig,
-        describe: Describe,
-        catalog: Option<CatalogHandle>,
-    ) -> Self {
+    pub(crate) fn new(context: RpcContext, config: &RpcConfig, describe: Describe) -> Self {
         let limits = config.limits.clone();
         let clients = Clients::new(&limits);
         let heavy = Heavy::new(clients.heavy_queue().clone());
@@ -105,7 +100,7 @@ impl Api {
             history,
             agreements,
             gateways,
-            catalog,
+            catalog: None,
             namespaces,
             describe,
             is_stopping: watch::Sender::new(false),

@@ -50,7 +50,7 @@ export type HistoryRange = {
   from?: Date;
   /** The event time at which the range ends. It is not included. */
   to?: Date;
-  /** Whether to include repeats, and the readings that corrections have marked as invalid. */
+  /** Whether to include repeats, and to apply no correction. */
   original?: boolean;
 };
 

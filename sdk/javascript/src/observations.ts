@@ -33,7 +33,8 @@ export const kinds = ['number', 'text', 'bool', 'bytes', 'position'] as const;
 
 /** The members of `ISemantics.TimeSource`, in order. */
 export const timeSources = ['payload', 'message', 'fallback'] as const;
-export type TimeSource = (typeof timeSources)[number];
+/** Queries have `backlog` instead of `message` if the message may have waited at its source for five minutes or more. */
+export type TimeSource = (typeof timeSources)[number] | 'backlog';
 
 export function valueOf(kind: (typeof kinds)[number], number: bigint, exponent: number, data: Hex): ObservedValue {
   if (kind === 'number') return Number(`${number}e${exponent}`);

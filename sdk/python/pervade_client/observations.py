@@ -30,7 +30,8 @@ class Position(NamedTuple):
 class Observation:
     """A value that a mapping decoded, with its subject, property, unit and time. Numbers are exact.
 
-    `time_source` is "payload", "message", or "fallback" if the device's time was missing or implausible.
+    `time_source` is "payload", "message", "backlog" for the arrival of a message that may have waited for five minutes
+    or more, or "fallback" if the device's time was missing or implausible.
 
     `trust_level` is "device", "quorum" or "gateway", or `None` if the source is not a thing. `possible_duplicate` is set
     if the gateway could not rule out that the message had already been published.

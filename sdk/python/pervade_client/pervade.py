@@ -230,7 +230,7 @@ class Pervade(Module):
 
         All given filters must match. `property` is an IRI, and `start` and `end` limit the event time, excluding `end`.
         If the node has pruned some of the range, `Web3RPCError` is raised with code 4444. `from_block="earliest"`
-        searches whatever the node retains. `original` includes repeats, and the readings that corrections have marked as invalid.
+        searches whatever the node retains. `original` includes repeats, and applies no correction.
         """
         criteria = self._criteria(thing, fleet, subject, property) | _range(from_block, to_block, start, end)
         if original:

@@ -29,6 +29,7 @@ mod query;
 mod repeats;
 mod retention;
 mod rollups;
+mod rows;
 mod search;
 mod skipped;
 mod time_order;
@@ -46,6 +47,7 @@ pub use query::{
 pub use repeats::REPEAT_SEARCH_MAX;
 pub use retention::RetainedHistory;
 pub use rollups::ROLLUP_CELLS_MAX;
+pub use rows::{ObservationRow, RowPage};
 pub(crate) use skipped::SkippedItems;
 pub(crate) use write::{COLUMNS, IndexUpdater, prune_all, unwind};
 
@@ -83,10 +85,12 @@ pub enum ObservationOrigin {
     Call,
     /// A transaction that requested the translation of a payload.
     Translation,
+    /// A correction that has decoded a thing's message again. The index never stores such a record.
+    Redecoded,
 }
 
 impl ObservationOrigin {
-    /// All variants, indexed by their on-disk tag.
+    /// The stored variants, indexed by their on-disk tag.
     pub const ALL: [Self; 4] = [Self::Observed, Self::Event, Self::Call, Self::Translation];
 }
 
@@ -121,7 +125,7 @@ pub struct ObservationRecord {
     pub exponent: i8,
     /// The time of the observation, in Unix milliseconds.
     pub time_ms: u64,
-    /// The origin of the time: 0 payload, 1 message, 2 fallback.
+    /// The origin of the time: 0 payload, 1 message, 2 fallback, 3 the arrival of a backlog.
     pub time_source: u8,
     /// The unit, as a UCUM code.
     pub unit: String,

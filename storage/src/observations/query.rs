@@ -1,7 +1,7 @@
 //! The queries that return observations: by filter, and the latest values of a source.
 use super::{
     ObservationIndex, ObservationRecord, RetainedHistory, chain_order,
-    search::{Flow, Position, Search, nearest},
+    search::{Flow, Position, Search, Visitor, nearest},
     time_order::{self, TimeRun},
 };
 use crate::{
@@ -114,6 +114,32 @@ impl ObservationQuery {
         let direction = Direction::Forward;
         Self { filter, order, direction, cursor: None, limit, steps_max: OBSERVATION_STEPS_MAX }
     }
+
+    /// Visits the matches from the cursor on, and returns the cursor of the rest.
+    pub(super) fn scan(
+        &self,
+        index: ObservationIndex<'_>,
+        visitor: &mut Visitor<'_>,
+    ) -> Result<(Option<ObservationCursor>, SearchedBlocks), StorageError> {
+        let from = self.cursor.and_then(|cursor| cursor.position);
+        let mut filter = self.filter.clone();
+        // Earlier pages may be pruned by now without affecting this one.
+        match (from, self.order, self.direction) {
+            (None, ..) | (_, _, Direction::Backward) => {}
+            (Some(at), ObservationOrder::Chain, _) => {
+                filter.from_block = filter.from_block.map(|from| from.max(at.block))
+            }
+            (Some(at), ObservationOrder::Time, _) => filter.from_time_ms = filter.from_time_ms.max(Some(at.time_ms)),
+        }
+
+        let mut search = Search::new(index, &filter, self.direction, self.steps_max)?;
+        let scan = match self.order {
+            ObservationOrder::Chain => chain_order::scan,
+            ObservationOrder::Time => time_order::scan,
+        };
+        let next = scan(&mut search, from, visitor)?;
+        Ok((next.map(ObservationCursor::at), search.finish()?))
+    }
 }
 
 /// The point at which a query resumes.
@@ -184,31 +210,15 @@ pub struct ObservationPage {
 impl ObservationPage {
     /// Implements [`crate::Storage::observations`].
     pub(crate) fn read(index: ObservationIndex<'_>, query: &ObservationQuery) -> Result<Self, StorageError> {
-        let from = query.cursor.and_then(|cursor| cursor.position);
-        let mut filter = query.filter.clone();
-        // Earlier pages may be pruned by now without affecting this one.
-        match (from, query.order, query.direction) {
-            (None, ..) | (_, _, Direction::Backward) => {}
-            (Some(at), ObservationOrder::Chain, _) => {
-                filter.from_block = filter.from_block.map(|from| from.max(at.block))
-            }
-            (Some(at), ObservationOrder::Time, _) => filter.from_time_ms = filter.from_time_ms.max(Some(at.time_ms)),
-        }
-
-        let mut search = Search::new(index, &filter, query.direction, query.steps_max)?;
         let mut found = Vec::new();
-        let scan = match query.order {
-            ObservationOrder::Chain => chain_order::scan,
-            ObservationOrder::Time => time_order::scan,
-        };
-        let next = scan(&mut search, from, &mut |dictionary, hit| {
+        let (next, searched) = query.scan(index, &mut |dictionary, hit| {
             if found.len() == query.limit {
                 return Ok(Flow::Stop);
             }
-            found.push(IndexedObservation { block: hit.block, record: dictionary.record(hit.row, hit.value)? });
+            found.push(IndexedObservation { block: hit.at.block, record: dictionary.record(hit.row, hit.value)? });
             Ok(Flow::Continue)
         })?;
-        Ok(Self { found, next: next.map(ObservationCursor::at), searched: search.finish()? })
+        Ok(Self { found, next, searched })
     }
 
     /// Implements [`crate::Storage::latest_observations`].
@@ -246,7 +256,10 @@ impl ObservationPage {
                 let is_of_series = hit.row.subject == subject && hit.field.property == property;
                 for value in hit.row.values.iter().filter(|_| is_of_series) {
                     if dictionary.field(value.field)?.property == property {
-                        found.push(IndexedObservation { block: hit.block, record: dictionary.record(hit.row, value)? });
+                        found.push(IndexedObservation {
+                            block: hit.at.block,
+                            record: dictionary.record(hit.row, value)?,
+                        });
                         return Ok(Flow::Stop);
                     }
                 }

@@ -39,7 +39,8 @@ pub(super) struct Position {
 
 /// A value that matches the filter.
 pub(super) struct Hit<'a> {
-    pub(super) block: u64,
+    /// The position at which the scan has entered the row.
+    pub(super) at: Position,
     pub(super) row: &'a Row,
     pub(super) value: &'a Value,
     pub(super) field: &'a Field,
@@ -250,7 +251,7 @@ impl<'a> Search<'a> {
             let value = &row.values[if self.direction == Direction::Forward { values_done } else { from_end }];
             let field = self.dictionary.field(value.field)?;
             if self.accepts_value((at.block, at.row), row, value, &field)?
-                && let Flow::Stop = visitor(&mut self.dictionary, &Hit { block: at.block, row, value, field: &field })?
+                && let Flow::Stop = visitor(&mut self.dictionary, &Hit { at, row, value, field: &field })?
             {
                 return Ok(Some(Position { values_done, ..at }));
             }

@@ -254,7 +254,7 @@ fn send(plan: &mut Plan<'_>, request: &GrantChange, new: GrantRecord) {
     let GrantRecord { operations, expiry, .. } = new;
     if request.is_binding {
         plan.effect(sentence!(
-            "The grant is binding: until then, you cannot revoke it, or correct, transfer or remove the thing."
+            "The grant is binding: until then, you cannot revoke it, or change, transfer or remove the thing."
         ));
         plan.send("Grant binding access", &IThings::grantBindingCall { thing, consumer, operations, expiry });
     } else if new.version != 0 || request.service_version.is_some() {

@@ -45,7 +45,7 @@ pub struct LatestArgs {
     /// Use whatever history the node retains, instead of failing if it has pruned some
     #[arg(long)]
     pub retained: bool,
-    /// Include repeats, and the readings that corrections have marked as invalid
+    /// Include repeats, and name the corrections instead of applying them
     #[arg(long)]
     pub original: bool,
 }

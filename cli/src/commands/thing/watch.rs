@@ -278,6 +278,7 @@ pub(super) fn line(entry: &ObservationEntry, now_ms: u64) -> String {
     };
     let remark = match observation.time_source {
         TimeSource::Fallback => format!("  [{FALLBACK_REMARK}]"),
+        TimeSource::Backlog => "  [dated by the arrival of a backlog]".to_owned(),
         TimeSource::Payload | TimeSource::Message => String::new(),
     };
     let property = observation.iri.clone().unwrap_or_else(|| observation.property.to_string());
@@ -289,9 +290,11 @@ pub(super) fn line(entry: &ObservationEntry, now_ms: u64) -> String {
     let duplicate = if entry.possible_duplicate { "  [possible duplicate]" } else { "" };
     let replayed = if entry.replayed { "  [replayed]" } else { "" };
     let invalid = entry.correction.map(|id| format!("  [invalid according to correction {id}]")).unwrap_or_default();
+    let decoded = entry.decoded_by.map(|id| format!("  [decoded again by correction {id}]")).unwrap_or_default();
+    let marks = format!("{remark}{replayed}{duplicate}{decoded}{invalid}");
     let value = &observation.value;
     let unit = &observation.unit;
-    format!("{date}{time} UTC  {property}  {value} {unit}{subject}{trust_level}{remark}{replayed}{duplicate}{invalid}")
+    format!("{date}{time} UTC  {property}  {value} {unit}{subject}{trust_level}{marks}")
 }
 
 #[cfg(test)]

@@ -514,12 +514,14 @@ impl StreamState {
         if entry.number <= cx.ceiling.number {
             time_ms = time_ms.min(cx.ceiling.time_ms);
         }
-        let mut delay_seconds = 0;
         if self.has_peers() {
             time_ms = cx.ledger.lanes.time_of(cx.store, Lane::of(entry), &pending, time_ms)?;
         }
-        if self.needs_confirmations() {
-            delay_seconds = outbound::delay_seconds(entry.earliest_ms, time_ms);
+        let mut delay_seconds = outbound::delay_seconds(entry.earliest_ms, time_ms);
+        // The nodes mark a backlog. Other delays matter only to a quorum, and a retained value is still the current one.
+        let is_backlog = delay_seconds >= batch::BACKLOG_SECONDS_MIN && !entry.is_retained;
+        if !is_backlog && !self.needs_confirmations() {
+            delay_seconds = 0;
         }
         let device = entry.device.as_ref().map_or(Device::Thing(entry.thing), |device| Device::Instance {
             fleet: entry.source,

@@ -58,7 +58,7 @@ async fn draft(archive: &Archive, attempt: u8) -> Result<Manifest> {
     let mut next = archive.manifests.last().cloned().unwrap_or_default().successor();
     next.removed.extend(archive.files().first().copied().cloned());
     for (segment, text) in if next.segment == 1 { [(1, "ax"), (1, "b")] } else { [(1, "a"), (2, "c")] } {
-        let contents = Contents::Readings { day: 0, streams: BTreeSet::new() };
+        let contents = Contents::Readings { day: 0, streams: BTreeSet::new(), decoded_by: None };
         next.files.push(archive.stage(segment, contents, format!("{text}{attempt}").into()).await?);
     }
     Ok(next)

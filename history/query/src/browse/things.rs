@@ -8,7 +8,11 @@ use super::{
     matching,
 };
 use crate::{
-    HistoryError, HistoryStores, corrections, lookup::names_with_id, observations::EntryBuilder, private::PrivateView,
+    HistoryError, HistoryStores,
+    corrections::Lens,
+    lookup::names_with_id,
+    observations::{EntryBuilder, Search, public_history},
+    private::PrivateView,
 };
 use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolEvent;
@@ -20,9 +24,7 @@ use pervade_evm_ext::{
 };
 use pervade_private_access::decode_log;
 use pervade_rpc_types::{ReadingView, ThingPage, ThingSummary};
-use pervade_storage::{
-    ContentCursor, Direction, LogFilter, ObservationFilter, ObservationOrder, ObservationQuery, StateView,
-};
+use pervade_storage::{ContentCursor, LogFilter, ObservationFilter, StateView};
 use serde::Deserialize;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -462,14 +464,11 @@ fn summary(
     thing: B256,
     record: ThingRecord,
 ) -> Result<ThingSummary, HistoryError> {
-    let omissions = corrections::omissions(stores, ReadingView::Corrected)?.for_latest();
-    let filter = ObservationFilter { sources: vec![thing], omissions, ..ObservationFilter::default() };
-    let query = ObservationQuery {
-        order: ObservationOrder::Time,
-        direction: Direction::Backward,
-        ..ObservationQuery::new(filter, 1)
-    };
-    let latest = entries.entries(stores, &stores.storage().observations(&query)?.found, true)?.pop();
+    let lens = Lens::of(stores, ReadingView::Corrected)?.for_latest();
+    let filter = ObservationFilter { sources: vec![thing], ..ObservationFilter::default() };
+    let found = public_history(stores, filter, lens, None)?.search(Search::newest(1))?.items;
+    let found = Vec::from_iter(found.into_iter().map(|found| found.observation));
+    let latest = entries.entries(stores, &found, true)?.pop();
     Ok(ThingSummary {
         thing,
         id: record.id,

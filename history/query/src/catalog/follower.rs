@@ -8,16 +8,21 @@ use super::{
     table::Catalog,
     values::{Column, LatestValue, to_float},
 };
+use crate::{
+    HistoryError, HistoryStores,
+    corrections::Lens,
+    observations::{Search, public_history},
+};
 use alloy_primitives::{Address, B256, BloomInput, Log, U256};
 use alloy_sol_types::SolEvent;
 use parking_lot::{RwLock, RwLockReadGuard};
-use pervade_chainspec::{ChainSpec, params::THINGS_ADDRESS};
+use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings::{self, FiringKind, TriggerStatus};
 use pervade_evm_ext::{mapping, private::PrivateState, things};
 use pervade_host::priority::lower_priority_for_heavy_work;
+use pervade_rpc_types::ReadingView;
 use pervade_storage::{
-    ContentCursor, Direction, IndexedObservation, LogFilter, ObservationFilter, ObservationOrder, ObservationQuery,
-    Storage, StorageError,
+    ContentCursor, IndexedObservation, LogFilter, ObservationFilter, ObservationQuery, Storage, StorageError,
 };
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -27,7 +32,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     thread::{self, JoinHandle},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// The time between two checks for new blocks.
@@ -78,10 +83,19 @@ impl CatalogHandle {
     ///
     /// # Errors
     /// Returns an error if the thread cannot be created.
-    pub fn start(spec: Arc<ChainSpec>, storage: Storage) -> io::Result<Self> {
+    pub fn start(stores: Arc<HistoryStores>) -> io::Result<Self> {
         let shared = Arc::<Shared>::default();
-        let (columns, changed_fleets, outdated, watchers) = Default::default();
-        let follower = Follower { spec, storage, shared: shared.clone(), columns, changed_fleets, outdated, watchers };
+        let follower = Follower {
+            storage: stores.storage().clone(),
+            stores,
+            shared: shared.clone(),
+            columns: HashMap::new(),
+            changed_fleets: BTreeSet::new(),
+            outdated: Vec::new(),
+            watchers: HashMap::new(),
+            lens: Lens::default(),
+            corrected: BTreeSet::new(),
+        };
         let thread = thread::Builder::new().name("catalog".into()).spawn(|| follower.run())?;
         Ok(Self { shared, thread: Some(thread) })
     }
@@ -108,7 +122,13 @@ enum Interruption {
     #[error("the server is stopping")]
     Stopped,
     #[error(transparent)]
-    Storage(#[from] StorageError),
+    Failed(#[from] HistoryError),
+}
+
+impl From<StorageError> for Interruption {
+    fn from(error: StorageError) -> Self {
+        Self::Failed(error.into())
+    }
 }
 
 type Result<T = ()> = std::result::Result<T, Interruption>;
@@ -125,7 +145,7 @@ struct AlarmTrigger {
 }
 
 struct Follower {
-    spec: Arc<ChainSpec>,
+    stores: Arc<HistoryStores>,
     storage: Storage,
     shared: Arc<Shared>,
     /// The columns by mapping and property, so that things share them.
@@ -136,12 +156,16 @@ struct Follower {
     outdated: Vec<B256>,
     /// The triggers that have raised an alarm, by the thing or fleet that they watch.
     watchers: HashMap<B256, BTreeSet<u64>>,
+    /// The corrections that the values reflect, apart from those of `corrected`.
+    lens: Lens,
+    /// The things whose values must be read again, because their corrections have changed.
+    corrected: BTreeSet<B256>,
 }
 
 impl Follower {
     fn run(mut self) {
         lower_priority_for_heavy_work();
-        while let Err(Interruption::Storage(error)) = self.follow() {
+        while let Err(Interruption::Failed(error)) = self.follow() {
             tracing::warn!(%error, "failed to update the catalog of things; loading it again");
             *self.shared.catalog.write() = Catalog::default();
             self.watchers.clear();
@@ -170,6 +194,7 @@ impl Follower {
         // A pruning node does not index the blocks that it downloads for agreements.
         let oldest = self.storage.first_indexed_block().saturating_sub(1);
         let mut done = indexed.saturating_sub(STEP_BLOCKS_MAX).max(oldest);
+        self.follow_corrections()?;
         self.load_things()?;
         self.load_alarms(done)?;
         let mut is_starting = true;
@@ -180,13 +205,77 @@ impl Follower {
                 self.restore_pruned_alarms()?;
             }
             self.shared.catalog.write().is_loading = is_starting || lag > STEP_BLOCKS_MAX;
-            if self.refresh_instances()? && lag == 0 {
+            let has_refreshed = self.refresh_instances()?;
+            if (self.refresh_corrected()? || has_refreshed) && lag == 0 {
                 continue;
             }
             let last = self.wait_for_index(Some(done))?.min(done + STEP_BLOCKS_MAX);
+            self.follow_corrections()?;
             self.step(done + 1, last)?;
             done = last;
         }
+    }
+
+    /// Takes over the corrections of the latest state, and notes the things whose values that can change.
+    fn follow_corrections(&mut self) -> Result {
+        let lens = loop {
+            self.check_running()?;
+            match Lens::of(&self.stores, ReadingView::Corrected) {
+                // A node that has just started does not know its member yet.
+                Err(HistoryError::PrivateBehind | HistoryError::Internal { .. }) => thread::park_timeout(POLL),
+                lens => break lens?.for_latest(),
+            }
+        };
+        if lens.is_same(&self.lens) {
+            return Ok(());
+        }
+        let before = BTreeSet::from_iter(self.lens.targets());
+        let after = BTreeSet::from_iter(lens.targets());
+        let targets = BTreeSet::from_iter(before.symmetric_difference(&after).map(|(_, target)| *target));
+        self.lens = lens;
+        let catalog = self.shared.catalog.read();
+        let things = catalog.entries().iter().map(|entry| (entry.thing, entry.registration.fleet));
+        let is_target = |name: &B256| targets.contains(name);
+        let concerned = things.filter(|(thing, fleet)| is_target(thing) || fleet.as_ref().is_some_and(is_target));
+        self.corrected.extend(concerned.map(|(thing, _)| thing));
+        Ok(())
+    }
+
+    /// Reads the values of some of the corrected things again, and returns whether there were any.
+    fn refresh_corrected(&mut self) -> Result<bool> {
+        let has_any = !self.corrected.is_empty();
+        let deadline = Instant::now() + POLL;
+        while Instant::now() < deadline
+            && let Some(thing) = self.corrected.pop_first()
+        {
+            self.load_values(thing)?;
+        }
+        Ok(has_any)
+    }
+
+    /// Replaces the latest values of a thing with those in the index.
+    fn load_values(&mut self, thing: B256) -> Result {
+        self.check_running()?;
+        let filter = ObservationFilter { sources: vec![thing], from_block: Some(0), ..Default::default() };
+        let latest = match public_history(&self.stores, filter.clone(), self.lens.clone(), None)?.latest(SERIES_MAX) {
+            Err(HistoryError::Storage(StorageError::ObservationsPruned { .. })) => None,
+            page => Some(page?),
+        };
+        let has_more = latest.as_ref().is_some_and(|page| page.next.is_some());
+        let mut found = latest.map(|page| page.items).unwrap_or_default();
+        // A thing that reports on many subjects has more series, and any of them can have the newest value.
+        if has_more {
+            let retained = ObservationFilter { from_block: None, ..filter };
+            let mut history = public_history(&self.stores, retained, self.lens.clone(), None)?;
+            found.extend(history.search(Search::newest(SERIES_MAX))?.items);
+        }
+
+        let values = found.iter().map(|it| Ok(LatestValue::new(self.column(&it.observation)?, &it.observation)));
+        let values = values.collect::<Result<Vec<_>>>()?;
+        let mut catalog = self.shared.catalog.write();
+        catalog.clear_values(&thing);
+        values.into_iter().for_each(|value| catalog.observe(&thing, value));
+        Ok(())
     }
 
     fn load_things(&mut self) -> Result {
@@ -196,7 +285,7 @@ impl Follower {
             for (slot, _) in page.slots {
                 self.check_running()?;
                 let view = self.storage.latest_view();
-                if let Some(thing) = things::thing_described_at(&self.spec, &view, view.number(), slot)? {
+                if let Some(thing) = things::thing_described_at(self.stores.spec(), &view, view.number(), slot)? {
                     self.refresh(thing)?;
                 }
             }
@@ -379,7 +468,7 @@ impl Follower {
     fn refresh(&mut self, thing: B256) -> Result {
         self.check_running()?;
         let view = self.storage.latest_view();
-        let Some(record) = things::thing(&self.spec, &view, view.number(), thing)? else {
+        let Some(record) = things::thing(self.stores.spec(), &view, view.number(), thing)? else {
             self.shared.catalog.write().remove(&thing);
             return Ok(());
         };
@@ -388,15 +477,7 @@ impl Follower {
         let is_new = self.shared.catalog.read().get(&thing).is_none();
         self.shared.catalog.write().put(thing, record.into());
         if is_new {
-            let filter = ObservationFilter { sources: vec![thing], ..Default::default() };
-            let query = ObservationQuery::new(filter, SERIES_MAX);
-            let page = self.storage.latest_retained_observations(&query)?;
-            self.observe(&page.found)?;
-            // A thing that reports on many subjects has more series, and any of them can have the newest value.
-            if page.next.is_some() {
-                let query = ObservationQuery { order: ObservationOrder::Time, direction: Direction::Backward, ..query };
-                self.observe(&self.storage.observations(&query)?.found)?;
-            }
+            self.load_values(thing)?;
             // A fleet's trigger keeps the state of a device that is retired and enrolled again.
             if generation > 1 {
                 self.restore_alarms(thing, fleet, view.number())?;
@@ -406,10 +487,16 @@ impl Follower {
     }
 
     fn observe(&mut self, found: &[IndexedObservation]) -> Result {
-        let values = found.iter().map(|found| Ok(LatestValue::new(self.column(found)?, found)));
-        let values = values.collect::<Result<Vec<_>>>()?;
+        let mut values = Vec::with_capacity(found.len());
+        for found in found {
+            if self.lens.redecoding_of(found.block, &found.record).is_some() {
+                self.corrected.insert(found.record.source);
+            } else if !self.lens.is_invalid(&found.record) {
+                values.push((found.record.source, LatestValue::new(self.column(found)?, found)));
+            }
+        }
         let mut catalog = self.shared.catalog.write();
-        found.iter().zip(values).for_each(|(found, value)| catalog.observe(&found.record.source, value));
+        values.into_iter().for_each(|(source, value)| catalog.observe(&source, value));
         Ok(())
     }
 
@@ -419,7 +506,7 @@ impl Follower {
         if let Some(column) = self.columns.get(&key).filter(|column| column.unit == record.unit) {
             return Ok(column.clone());
         }
-        let stored = mapping(&self.spec, self.storage.latest_view(), record.mapping_id)?;
+        let stored = mapping(self.stores.spec(), self.storage.latest_view(), record.mapping_id)?;
         let iri =
             stored.and_then(|stored| stored.iris().find(|(id, _)| *id == property).map(|(_, iri)| iri.to_owned()));
         if self.columns.len() >= COLUMNS_MAX {
@@ -433,7 +520,7 @@ impl Follower {
     fn trigger(&self, id: u64) -> Result<Option<IThings::triggerOfReturn>> {
         self.check_running()?;
         let view = self.storage.latest_view();
-        Ok(things::trigger(&self.spec, &view, view.number(), U256::from(id))?)
+        Ok(things::trigger(self.stores.spec(), &view, view.number(), U256::from(id))?)
     }
 
     fn alarm_trigger(&self, id: u64) -> Result<Option<AlarmTrigger>> {
@@ -443,7 +530,7 @@ impl Follower {
         let view = self.storage.latest_view();
         let number = view.number();
         let id = record.trigger.thing;
-        let stream = PrivateState::new(&self.spec, view, number, time).stream(id)?;
+        let stream = PrivateState::new(self.stores.spec(), view, number, time).stream(id)?;
         let stream = stream.map(|stream| AlarmStream { id, owner: stream.owner });
         Ok(Some(AlarmTrigger {
             kind,
@@ -458,7 +545,7 @@ impl Follower {
     fn is_raised(&self, AlarmKey { thing, trigger, subject }: AlarmKey) -> Result<bool> {
         self.check_running()?;
         let view = self.storage.latest_view();
-        Ok(things::is_trigger_raised(&self.spec, &view, view.number(), U256::from(trigger), thing, subject)?)
+        Ok(things::is_trigger_raised(self.stores.spec(), &view, view.number(), U256::from(trigger), thing, subject)?)
     }
 
     fn apply_firings(&mut self, block: u64, logs: &[Log]) -> Result {
@@ -519,8 +606,8 @@ impl Follower {
         let is_known = catalog.get(&thing).is_some() || catalog.retired(&thing).is_some();
         drop(catalog);
         let view = self.storage.latest_view();
-        if !is_known && things::thing(&self.spec, &view, view.number(), thing)?.is_none() {
-            let registration = registration_at(&self.spec, &self.storage, thing, block)?;
+        if !is_known && things::thing(self.stores.spec(), &view, view.number(), thing)?.is_none() {
+            let registration = registration_at(self.stores.spec(), &self.storage, thing, block)?;
             self.shared.catalog.write().put_retired(thing, registration);
         }
         Ok(())

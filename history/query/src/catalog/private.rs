@@ -6,10 +6,12 @@ use super::{
 };
 use crate::{
     HistoryError, HistoryStores,
+    corrections::Lens,
     observations::{EntryBuilder, Found},
     private::{PrivateView, Selection},
 };
 use alloy_primitives::B256;
+use pervade_rpc_types::ReadingView;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -63,6 +65,7 @@ pub(super) fn build(
 ) -> Result<Catalog, HistoryError> {
     let stream = selection.stream;
     view.check_reader(stream)?;
+    view.set_lens(Lens::of(stores, ReadingView::Corrected)?.for_latest());
     let store = view.store();
     let owner = view.stream(stream)?.owner;
     let devices = match selection.devices.first() {

@@ -178,6 +178,13 @@ impl Catalog {
         }
     }
 
+    /// Forgets the latest values of a thing.
+    pub(super) fn clear_values(&mut self, thing: &B256) {
+        if let Some(entry) = self.get_mut(thing) {
+            entry.values = LatestValues::default();
+        }
+    }
+
     /// Records an alarm of a listed or retired thing, or of a private device. An open one replaces the previous alarm
     /// with its key.
     pub(super) fn raise(&mut self, mut alarm: Alarm) {

@@ -238,10 +238,10 @@ impl LogReader<'_> {
         }
         // No filter applies, for the same reason as with an erasure.
         if is(EventKind::Correction, CorrectionChanged::SIGNATURE_HASH) {
-            let CorrectionChanged { id, thing, change, .. } = decode_event(log)?;
-            let correction = corrections::after_change(self.stores, id, change)?;
-            let bytes = correction.reason.len();
-            return Ok(Some(Decoded { thing: Some(thing), detail: EventDetail::Correction(correction), bytes }));
+            let changed: CorrectionChanged = decode_event(log)?;
+            let change = corrections::after_change(self.stores, &changed)?;
+            let bytes = change.correction.reason.len();
+            return Ok(Some(Decoded { thing: Some(changed.thing), detail: EventDetail::Correction(change), bytes }));
         }
         if self.filter.kinds.contains(&EventKind::Agreement)
             && let Some(event) = self.agreements.event(log, self.filter)?

@@ -3,11 +3,13 @@ mod blocks;
 mod logs;
 mod private;
 mod readings;
+mod redecoded;
 
 pub use blocks::archive_blocks;
 
 use crate::{
-    HistoryError, HistoryStores, corrections,
+    HistoryError, HistoryStores,
+    corrections::{Lens, Marks, ReadingKey},
     filters::{check_ranges, check_sources_and_fleets},
     limits::{OBSERVATION_VALUES_MAX, OBSERVATION_WAIT_MAX},
     private::PrivateView,
@@ -21,7 +23,7 @@ use pervade_rpc_types::{
     AgreementEvent, BatchReadings, BlockEvents, CompactReading, EventFilter, EventId, EventKind, EventPage, KnownBlock,
     LoggedEvent, ReadingView,
 };
-use pervade_storage::{LogFilter, NumberedObservation, ObservationFilter, Storage, StorageError};
+use pervade_storage::{LogFilter, NumberedObservation, ObservationFilter, ObservationRecord, Storage, StorageError};
 use private::{PrivateEvents, PrivateReading};
 use std::collections::BTreeMap;
 
@@ -74,7 +76,21 @@ pub fn page(
     if filter.kinds.contains(&EventKind::Reading) {
         check_sources_and_fleets(stores, 0, &filter.source, &filter.fleet, has_private_role)?;
     }
+    if let Some(id) = filter.correction {
+        return redecoded::page_of_correction(stores, agreements, filter, id.to(), has_private_role);
+    }
+    let lens = Lens::of(stores, filter.view.unwrap_or(ReadingView::Distinct))?;
+    page_through(stores, agreements, filter, lens, has_private_role)
+}
 
+/// Returns the page of a filter that has been checked.
+fn page_through(
+    stores: &HistoryStores,
+    agreements: &dyn AgreementFeed,
+    filter: &EventFilter,
+    lens: Lens,
+    has_private_role: bool,
+) -> Result<EventPage, HistoryError> {
     let storage = stores.storage();
     let head = indexed_head(storage)?;
     // The block may not be there yet, but the call that finds it is also the first to return later events.
@@ -85,9 +101,8 @@ pub fn page(
         return Err(HistoryError::argument(0, reason));
     }
     let mut view = private::open(stores, filter, has_private_role)?;
-    let omissions = corrections::omissions(stores, filter.view.unwrap_or(ReadingView::Distinct))?;
     if let Some(view) = &mut view {
-        view.omissions = omissions.clone();
+        view.set_lens(lens.clone());
     }
     let from = match (filter.from_event, filter.from_block) {
         (Some(_), Some(_)) => return Err(HistoryError::argument(0, "specify at most one of fromBlock and fromEvent")),
@@ -117,7 +132,7 @@ pub fn page(
     let limit = filter.limit.map_or(EVENTS_MAX, |limit| limit.saturating_to::<usize>().clamp(1, EVENTS_MAX));
 
     // Each step can shorten the range. They are ordered by cost, so that little work is discarded.
-    let candidates = match filter.without_blocks {
+    let candidates = match filter.without_blocks || filter.correction.is_some() {
         true => Vec::new(),
         false => logs::candidates(storage, agreements, filter, view.is_some(), first, &mut last)?,
     };
@@ -136,9 +151,9 @@ pub fn page(
             from_time_ms: filter.from_time_ms.map(|time| time.to()),
             to_time_ms: filter.to_time_ms.map(|time| time.to()),
             allows_postdated_gap: false,
-            omissions,
+            omissions: lens.omissions.clone(),
         };
-        let numbered = storage.numbered_observations(&filter, limit)?;
+        let numbered = redecoded::public_readings(stores, &filter, &lens, limit)?;
         public = numbered.found;
         last = numbered.last_block;
     }
@@ -150,10 +165,20 @@ pub fn page(
     }
     let found =
         view.as_mut().map(|view| private::read(stores, view, filter, &private_logs, from, limit)).transpose()?;
-    let PrivateEvents { readings: private, gaps, end: private_end, waiting_for, slow_owner } =
+    let PrivateEvents { readings: mut private, gaps, end: private_end, waiting_for, slow_owner } =
         found.unwrap_or_default();
     logged.extend(gaps.into_iter().chain(skipped).map(|(block, gap)| (block, 1, gap)));
     logged.sort_by_key(|(block, _, log)| (*block, log.log));
+    if filter.correction.is_some() {
+        logged.clear();
+        public.retain(|found| lens.redecoding_of(found.block, &found.record).is_some());
+        private.retain(|found| lens.redecoding_of(found.id.block, &found.record).is_some());
+    }
+    // The readings that a correction leaves as they are belong to it too, so that they can replace the originals as a whole.
+    let marks = |block, record: &ObservationRecord| match filter.correction {
+        Some(id) => Marks { correction: None, decoded_by: Some(id.to()) },
+        None => lens.marks(ReadingKey::of(block, record)),
+    };
 
     let mut end = private_end.unwrap_or(EventId::start_of(last.saturating_add(1)));
     let log_id = |block: u64, log: &LoggedEvent| EventId::of_log(block, log.transaction, log.log);
@@ -170,7 +195,9 @@ pub fn page(
     }
     public.retain(|found| range.contains(&reading_id(found)));
     for block in public.chunk_by(|one, other| one.block == other.block) {
-        let readings = block.iter().map(|found| packer.pack(&found.record, found.index, &mut page));
+        let readings = block
+            .iter()
+            .map(|found| packer.pack(&found.record, found.index, marks(found.block, &found.record), &mut page));
         blocks.entry(block[0].block).or_default().readings = readings.collect::<Result<_, _>>()?;
     }
     let private = &private[..private.partition_point(|found| found.id < end)];
@@ -179,7 +206,7 @@ pub fn page(
         let mut readings = Vec::with_capacity(batch.len());
         for PrivateReading { id, device_id, record, .. } in batch {
             let at = id.private.unwrap_or_default();
-            let packed = packer.pack(record, at.value, &mut page)?;
+            let packed = packer.pack(record, at.value, marks(id.block, record), &mut page)?;
             device_ids.entry(packed.source).or_insert_with(|| device_id.to_string());
             readings.push((at.message, CompactReading { transaction: id.transaction, log: id.log, ..packed }));
         }

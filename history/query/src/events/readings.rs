@@ -1,5 +1,5 @@
 //! Packs observations into the compact form of a page of events.
-use crate::{HistoryError, HistoryStores, observations::EntryBuilder, things::decode_enum};
+use crate::{HistoryError, HistoryStores, corrections::Marks, observations::EntryBuilder, things::decode_enum};
 use alloy_primitives::{B256, I256, map::B256Map};
 use pervade_rpc_types::{CompactReading, EventPage, ReadingField, ReadingKind, TimeSource, TrustLevel};
 use pervade_storage::ObservationRecord;
@@ -23,9 +23,10 @@ impl<'a> ReadingPacker<'a> {
         &mut self,
         record: &ObservationRecord,
         index: u32,
+        marks: Marks,
         page: &mut EventPage,
     ) -> Result<CompactReading, HistoryError> {
-        let field = self.field(record, &mut page.fields)?;
+        let field = self.field(record, marks, &mut page.fields)?;
         Ok(CompactReading {
             transaction: record.transaction,
             log: record.log,
@@ -45,7 +46,12 @@ impl<'a> ReadingPacker<'a> {
         })
     }
 
-    fn field(&mut self, record: &ObservationRecord, fields: &mut Vec<ReadingField>) -> Result<usize, HistoryError> {
+    fn field(
+        &mut self,
+        record: &ObservationRecord,
+        marks: Marks,
+        fields: &mut Vec<ReadingField>,
+    ) -> Result<usize, HistoryError> {
         let kind = decode_enum(record.kind, ReadingKind::from_abi)?;
         let time_source = decode_enum(record.time_source, TimeSource::from_abi)?;
         let trust_level = decode_enum(record.trust_level, TrustLevel::from_abi)?;
@@ -53,6 +59,7 @@ impl<'a> ReadingPacker<'a> {
             (field.property, field.fleet, field.kind) == (record.property, record.fleet, kind)
                 && (field.time_source, field.trust_level) == (time_source, trust_level)
                 && (field.possible_duplicate, &field.unit) == (record.possible_duplicate, &record.unit)
+                && (field.correction, field.decoded_by) == (marks.correction, marks.decoded_by)
         };
         let key = record.mapping_id ^ record.property ^ record.fleet.unwrap_or_default();
         let known = self.fields.entry(key).or_default();
@@ -71,6 +78,8 @@ impl<'a> ReadingPacker<'a> {
             time_source,
             trust_level,
             possible_duplicate: record.possible_duplicate,
+            correction: marks.correction,
+            decoded_by: marks.decoded_by,
         });
         Ok(fields.len() - 1)
     }

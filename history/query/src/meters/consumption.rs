@@ -262,7 +262,7 @@ impl Run<'_> {
             let position = counters.iter().position(|it| it.id == record.property).unwrap_or_default();
             let register = registers.entry((position, record.subject, record.unit, record.exponent)).or_default();
             let is_dated_by_arrival =
-                record.time_source == TimeSource::Message as u8 && record.trust_level < TrustLevel::Device as u8;
+                record.time_source != TimeSource::Payload as u8 && record.trust_level < TrustLevel::Device as u8;
             let flags = if is_dated_by_arrival { Reading::GATEWAY_TIME } else { 0 };
             match u64::try_from(record.number) {
                 Ok(value) if is_usable => _ = register.readings.insert((record.time_ms, value), flags),

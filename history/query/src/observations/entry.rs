@@ -16,7 +16,8 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
 /// The JSON names of the observation origins, in declaration order.
-const ORIGINS: [&str; 4] = ["observed", "event", "call", "translation"];
+const ORIGINS: [&str; 5] = ["observed", "event", "call", "translation", REDECODED];
+pub(super) const REDECODED: &str = "redecoded";
 /// The JSON names of `ISemantics.ValueKind`, in declaration order.
 const KINDS: [&str; 5] = ["number", "text", "bool", "bytes", "position"];
 /// The size of the cache of one call or subscription.

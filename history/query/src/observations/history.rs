@@ -1,6 +1,9 @@
 //! [`History`]: the searches that a store provides to the history methods, and those of the observation index.
-use super::EntryBuilder;
-use crate::{HistoryError, HistoryStores, private::CommittedMessage};
+use super::{
+    EntryBuilder,
+    redecoded::{RedecodedHistory, Resume, corrected_times},
+};
+use crate::{HistoryError, HistoryStores, corrections::Lens, private::CommittedMessage};
 use alloy_primitives::{B256, Bytes, U64};
 use pervade_rpc_types::{GapReason, HistoryGap, ObservationEntry, RetainedHistory};
 use pervade_storage::{
@@ -42,6 +45,13 @@ pub(crate) struct Search {
     pub(crate) shares: usize,
 }
 
+impl Search {
+    /// Returns the search for the observations with the latest event times.
+    pub(crate) const fn newest(limit: usize) -> Self {
+        Self { order: ObservationOrder::Time, direction: Direction::Backward, limit, from_time_ms: None, shares: 1 }
+    }
+}
+
 /// The part of a filter's range that the searches have covered.
 pub(crate) struct Coverage {
     pub(crate) from_block: U64,
@@ -59,6 +69,7 @@ pub(crate) trait History {
     /// Adds their provenance to observations.
     fn entries(&self, found: Vec<Found>) -> Result<Vec<ObservationEntry>, HistoryError>;
     fn coverage(&mut self) -> Result<Coverage, HistoryError>;
+    fn lens(&self) -> &Lens;
 }
 
 /// Returns the periods of `blocks` in which the index skipped logs or calls that may match these sources and fleets.
@@ -90,6 +101,41 @@ pub(super) struct PublicHistory<'a> {
     pub(super) filter: ObservationFilter,
     pub(super) cursor: Option<ObservationCursor>,
     pub(super) searched: SearchedBlocks,
+    pub(super) lens: Lens,
+}
+
+/// Opens a view of the observation index, from its start or from a client's cursor on.
+pub(crate) fn public_history<'a>(
+    stores: &'a HistoryStores,
+    filter: ObservationFilter,
+    lens: Lens,
+    cursor: Option<PublicCursor>,
+) -> Result<Box<dyn History + 'a>, HistoryError> {
+    let corrected_ms = corrected_times(stores, &filter, &lens)?;
+    let filter = ObservationFilter { omissions: lens.omissions.clone(), ..filter };
+    let index = PublicHistory { stores, filter, cursor: None, searched: SearchedBlocks::default(), lens };
+    Ok(match (corrected_ms, cursor) {
+        (None, None) => Box::new(index),
+        (None, Some(PublicCursor::Index(cursor))) => Box::new(PublicHistory { cursor: Some(cursor), ..index }),
+        (Some(times_ms), None) => Box::new(RedecodedHistory::new(index, times_ms, Resume::default())),
+        (Some(times_ms), Some(PublicCursor::Redecoded(at))) => Box::new(RedecodedHistory::new(index, times_ms, at)),
+        _ => {
+            let reason = "cursor: a correction has changed these readings since the previous page; start again";
+            return Err(HistoryError::InvalidParams { reason });
+        }
+    })
+}
+
+/// A cursor of [`public_history`].
+pub(crate) enum PublicCursor {
+    Index(ObservationCursor),
+    Redecoded(Resume),
+}
+
+impl PublicCursor {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        Resume::from_bytes(bytes).map(Self::Redecoded).or_else(|| ObservationCursor::from_bytes(bytes).map(Self::Index))
+    }
 }
 
 impl PublicHistory<'_> {
@@ -165,5 +211,9 @@ impl History for PublicHistory<'_> {
         let skipped = skipped_gaps(self.stores.storage(), &self.filter.sources, &self.filter.fleets, first..=last)?;
         let gaps = Some(Vec::from_iter(skipped.into_iter().chain(self.postdated()))).filter(|it| !it.is_empty());
         Ok(Coverage { from_block: U64::from(first), to_block: U64::from(last), retained, gaps })
+    }
+
+    fn lens(&self) -> &Lens {
+        &self.lens
     }
 }

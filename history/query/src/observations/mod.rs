@@ -5,16 +5,18 @@
 mod entry;
 mod history;
 mod query;
+mod redecoded;
 mod series;
 
 pub use entry::EntryBuilder;
 pub use history::skipped_gaps;
-pub(crate) use history::{Coverage, Found, History, Page, Search};
+pub(crate) use history::{Coverage, Found, History, Page, Search, public_history};
 pub use pervade_storage::Summation;
 pub use query::{BlockBound, HistoryQuery, Order, OrderBy};
+pub(crate) use redecoded::{corrected_times, rows_for};
 pub use series::{SampledSeries, series};
 
-use crate::{HistoryError, HistoryStores, corrections, limits::OBSERVATION_LAG_BLOCKS_MAX};
+use crate::{HistoryError, HistoryStores, corrections::ReadingKey, limits::OBSERVATION_LAG_BLOCKS_MAX};
 use alloy_primitives::U64;
 use pervade_rpc_types::{Aggregate, AggregatePage, HistoryGap, ObservationPage, RegisteredThing};
 use pervade_storage::{Direction, IndexedObservation, ObservationAggregate, ObservationOrder, Storage};
@@ -34,7 +36,7 @@ pub fn observations(stores: &HistoryStores, query: &HistoryQuery) -> Result<Obse
     let (order, direction) = query.order()?;
     let mut history = query.history(stores)?;
     let found = history.search(Search { order, direction, limit: query.limit(), from_time_ms: None, shares: 1 })?;
-    page(stores, &mut *history, found)
+    page(&mut *history, found)
 }
 
 /// Returns the newest readings of a thing, a fleet or one of its devices, and the gaps among them.
@@ -58,21 +60,24 @@ pub fn latest_values(stores: &HistoryStores, query: &HistoryQuery) -> Result<Obs
     }
     let mut history = query.history(stores)?;
     let found = history.latest(query.limit())?;
-    page(stores, &mut *history, found)
+    page(&mut *history, found)
 }
 
-fn page(
-    stores: &HistoryStores,
-    history: &mut dyn History,
-    Page { items, next }: Page<Found>,
-) -> Result<ObservationPage, HistoryError> {
+fn page(history: &mut dyn History, Page { items, next }: Page<Found>) -> Result<ObservationPage, HistoryError> {
     let Coverage { from_block, to_block, retained, gaps } = history.coverage()?;
     let mut observations = history.entries(items)?;
-    let in_force = corrections::in_force(stores)?;
     for entry in &mut observations {
-        let observed = &entry.observation;
-        entry.correction =
-            in_force.covering(entry.source, entry.fleet, observed.property, observed.time_ms.to()).map(U64::from);
+        let marks = history.lens().marks(ReadingKey {
+            block: entry.block_number.to(),
+            source: entry.source,
+            fleet: entry.fleet,
+            property: entry.observation.property,
+            time_ms: entry.observation.time_ms.to(),
+            mapping: entry.mapping_id,
+            is_redecoded: entry.origin == entry::REDECODED,
+        });
+        entry.correction = marks.correction.map(U64::from);
+        entry.decoded_by = marks.decoded_by.map(U64::from);
     }
     Ok(ObservationPage { from_block, to_block, retained, gaps, observations, next })
 }

@@ -1,15 +1,15 @@
 //! [`HistoryQuery`]: a filter of observations, and the choice of the store that has them.
-use super::history::{History, PublicHistory};
+use super::history::{History, PublicCursor, public_history};
 use crate::{
     HistoryError, HistoryStores,
-    corrections::omissions,
+    corrections::Lens,
     filters::check_sources_and_fleets,
     limits::{OBSERVATION_WAIT_MAX, OBSERVATIONS_MAX},
     private::{PrivateHistory, ScanCursor, Selection},
 };
 use alloy_primitives::{B256, Bytes};
 use pervade_rpc_types::ReadingView;
-use pervade_storage::{Direction, ObservationCursor, ObservationFilter, ObservationOrder, SearchedBlocks};
+use pervade_storage::{Direction, ObservationFilter, ObservationOrder};
 use serde::Deserialize;
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ pub struct HistoryQuery {
     pub has_private_role: bool,
     /// Whether the client expects private readings, and wants an error if the node does not know the device.
     pub private: bool,
-    /// Whether to include repeats, and the readings that corrections have marked as invalid.
+    /// Whether to include repeats, and to apply no correction.
     pub original: bool,
     /// The subjects.
     pub subject: Vec<B256>,
@@ -152,19 +152,17 @@ impl HistoryQuery {
     /// Opens the history in the store that has the named readings.
     pub(crate) fn history<'a>(&self, stores: &'a HistoryStores) -> Result<Box<dyn History + 'a>, HistoryError> {
         check_sources_and_fleets(stores, self.index, &self.source, &self.fleet, self.has_private_role)?;
+        let view = if self.original { ReadingView::Original } else { ReadingView::Corrected };
         Ok(match self.selection(stores)? {
             Some(selection) => {
                 let cursor = self.cursor(ScanCursor::from_bytes)?;
-                Box::new(PrivateHistory::new(stores, self.has_private_role, selection, &self.resolve(stores)?, cursor)?)
+                let range = self.resolve(stores)?;
+                let lens = Lens::of(stores, view)?;
+                Box::new(PrivateHistory::new(stores, self.has_private_role, selection, &range, lens, cursor)?)
             }
             None => {
-                let cursor = self.cursor(ObservationCursor::from_bytes)?;
-                Box::new(PublicHistory {
-                    stores,
-                    filter: self.filter(stores)?,
-                    cursor,
-                    searched: SearchedBlocks::default(),
-                })
+                let cursor = self.cursor(PublicCursor::from_bytes)?;
+                public_history(stores, self.filter(stores)?, Lens::of(stores, view)?, cursor)?
             }
         })
     }
@@ -190,8 +188,7 @@ impl HistoryQuery {
         if from_time_ms.zip(to_time_ms).is_some_and(|(from, to)| from > to) {
             return Err(HistoryError::argument(self.index, "fromTimeMs is after toTimeMs"));
         }
-        let omissions = omissions(stores, if self.original { ReadingView::Original } else { ReadingView::Corrected })?;
-        Ok(ObservationFilter { from_block, to_block: Some(last), from_time_ms, to_time_ms, omissions, ..self.names() })
+        Ok(ObservationFilter { from_block, to_block: Some(last), from_time_ms, to_time_ms, ..self.names() })
     }
 
     /// Returns the filter, once the index has reached its last block or is close to it.

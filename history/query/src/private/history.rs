@@ -2,6 +2,7 @@
 use super::{PrivateView, Scan, ScanCursor, Selection, gaps::gap, scan::STEPS_MAX};
 use crate::{
     HistoryError, HistoryStores,
+    corrections::Lens,
     observations::{Coverage, Found, History, Page, Search},
 };
 use alloy_primitives::{Address, B256, U64};
@@ -40,10 +41,11 @@ impl<'a> PrivateHistory<'a> {
         has_private_role: bool,
         selection: Selection,
         range: &ObservationFilter,
+        lens: Lens,
         cursor: Option<ScanCursor>,
     ) -> Result<Self, HistoryError> {
         let mut view = PrivateView::open(stores, has_private_role)?;
-        view.omissions = range.omissions.clone();
+        view.set_lens(lens);
         let stream = selection.stream;
         view.check_reader(stream)?;
         let first = range.from_block.unwrap_or(0).max(1);
@@ -73,7 +75,7 @@ impl History for PrivateHistory<'_> {
 
     /// Searches the device's newest messages. The cursor counts the series on earlier pages.
     fn latest(&mut self, limit: usize) -> Result<Page<Found>, HistoryError> {
-        self.view.omissions = self.view.omissions.for_latest();
+        self.view.set_lens(self.view.lens().clone().for_latest());
         let mut scan = self.scan.clone().newest_first(LATEST_MESSAGES_MAX);
         // No cursor resumes this search, so it gets the time of a call instead of that of a page.
         scan.deadline = Instant::now() + self.view.stores.call_time_max;
@@ -103,7 +105,7 @@ impl History for PrivateHistory<'_> {
             if self.scan.selection.devices.is_empty() { ObservationOrder::Chain } else { ObservationOrder::Time };
         let scan = Scan { order, ..self.scan.clone() };
         let mut aggregator = Aggregator::new(summation);
-        let next = match scan.suits_rollups(summation.interval_ms) && self.view.omissions.repeats {
+        let next = match scan.suits_rollups(summation.interval_ms) && self.view.lens().omissions.repeats {
             true => self.view.aggregate_batches(&scan, self.cursor, &mut aggregator)?,
             false => self.view.visit(&scan, self.cursor, |found| aggregator.add_record(found.observation.record))?,
         };
@@ -117,5 +119,9 @@ impl History for PrivateHistory<'_> {
     fn coverage(&mut self) -> Result<Coverage, HistoryError> {
         let [from_block, to_block] = [*self.blocks.start(), *self.blocks.end()].map(U64::from);
         Ok(Coverage { from_block, to_block, retained: None, gaps: Some(self.view.take_gaps(&self.scan)?) })
+    }
+
+    fn lens(&self) -> &Lens {
+        self.view.lens()
     }
 }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     HistoryError, HistoryStores,
-    corrections::omissions,
+    corrections::{Lens, RawMessage, Redecoder, Slot, with_value},
     limits::{OBSERVATION_LAG_BLOCKS_MAX, OBSERVATION_WAIT_MAX},
     observations::{EntryBuilder, Found},
 };
@@ -27,10 +27,10 @@ use pervade_private_store::{MessageFault, Position, Readings, Store, StoredMessa
 use pervade_rpc_types::{
     BundleRequest, GapReason, HistoryGap, ObservationEntry, ReadingView, ThingPage, ThingSummary, TrustLevel,
 };
-use pervade_semantics::{Explanation, WorkCounter};
+use pervade_semantics::{EventTime, Explanation, TimeSource, WorkCounter};
 use pervade_storage::{
     AggregateKey, Aggregator, Direction, IndexedObservation, ObservationOrder, ObservationOrigin, ObservationRecord,
-    Omissions, REPEAT_SEARCH_MAX, StateView, Summation,
+    REPEAT_SEARCH_MAX, StateView, Summation,
 };
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -45,6 +45,13 @@ const MISSING_HEADERS_MAX: usize = 1_024;
 /// The maximum number of a device's newest messages in which a list seeks one with readings.
 const LISTED_MESSAGES_MAX: usize = 16;
 
+/// The slots of a message that a correction covers.
+struct MessageSlots {
+    slots: Vec<Slot>,
+    /// Whether the message had no mapping.
+    is_blank: bool,
+}
+
 /// One call's access to the private store.
 pub struct PrivateView<'a> {
     pub(super) stores: &'a HistoryStores,
@@ -54,8 +61,10 @@ pub struct PrivateView<'a> {
     /// A state that is at least as new as the progress.
     pub(super) state: PrivateState<'a, StateView>,
     mappings: Mappings,
-    /// The readings to leave out. A new view leaves out none.
-    pub(crate) omissions: Omissions,
+    /// The corrections to apply. A new view applies none.
+    lens: Lens,
+    /// It is created for the first message that a correction decodes again.
+    redecoder: Option<Redecoder<'a>>,
     /// The periods that the call has found to lack readings so far.
     pub(super) gaps: Vec<HistoryGap>,
 }
@@ -65,14 +74,15 @@ impl<'a> PrivateView<'a> {
     pub fn if_available(stores: &'a HistoryStores, has_private_role: bool) -> Option<Self> {
         let service = stores.private.as_deref().filter(|_| has_private_role)?;
         let progress = service.progress().borrow().clone();
-        let (mappings, omissions, gaps) = Default::default();
+        let (mappings, lens, gaps) = Default::default();
         progress.is_synced.then(|| Self {
             stores,
             service,
             progress,
             state: latest_state(stores),
             mappings,
-            omissions,
+            lens,
+            redecoder: None,
             gaps,
         })
     }
@@ -89,6 +99,16 @@ impl<'a> PrivateView<'a> {
         let _ = Handle::current().block_on(timeout(OBSERVATION_WAIT_MAX, reached));
         let is_recent = |view: &Self| head.saturating_sub(view.progress.block) <= OBSERVATION_LAG_BLOCKS_MAX;
         Self::if_available(stores, has_private_role).filter(is_recent).ok_or(HistoryError::PrivateBehind)
+    }
+
+    pub(crate) const fn lens(&self) -> &Lens {
+        &self.lens
+    }
+
+    /// Chooses the corrections to apply, and returns the earlier choice.
+    pub(crate) fn set_lens(&mut self, lens: Lens) -> Lens {
+        self.redecoder = None;
+        replace(&mut self.lens, lens)
     }
 
     /// Returns the store.
@@ -196,7 +216,7 @@ impl<'a> PrivateView<'a> {
         limit: usize,
     ) -> Result<ThingPage, HistoryError> {
         self.check_reader(stream)?;
-        self.omissions = omissions(self.stores, ReadingView::Corrected)?.for_latest();
+        self.set_lens(Lens::of(self.stores, ReadingView::Corrected)?.for_latest());
         let owner = self.stream(stream)?.owner;
         let mut devices = self.store().devices(stream, after, limit + 1)?;
         let next = (devices.len() > limit).then(|| devices[limit - 1].tag.into());
@@ -236,12 +256,78 @@ impl<'a> PrivateView<'a> {
         stream: B256,
         stored: &StoredMessage,
     ) -> Result<Vec<(u32, ObservationRecord)>, HistoryError> {
-        let mut records = Vec::from_iter((1..).zip(self.decode_all(stream, stored)?));
-        let invalid = &self.omissions.invalid;
-        records.retain(|(_, it)| invalid.covering(it.source, it.fleet, it.property, it.time_ms).is_none());
+        let Some(readings) = self.read_once(stream, stored)? else { return Ok(Vec::new()) };
+        let blank = blank_record(stream, stored, &readings);
+        let originals = records_of(stream, stored, readings);
+        let slots = self.slots_to_decode_again(stream, stored, &originals, &blank);
+        let mut records = self.without_repeats(stream, stored, Vec::from_iter((1..).zip(originals)))?;
+        if let Some(slots) = slots {
+            records = Vec::from_iter((1..).zip(self.decode_again(stored, &slots, records, &blank)?));
+        }
+        records.retain(|(_, record)| !self.lens.is_invalid(record));
+        Ok(records)
+    }
 
+    /// Returns the slots of a message if a correction covers one. A message without a mapping has that of `blank`.
+    fn slots_to_decode_again(
+        &self,
+        stream: B256,
+        stored: &StoredMessage,
+        originals: &[ObservationRecord],
+        blank: &ObservationRecord,
+    ) -> Option<MessageSlots> {
+        if !self.lens.redecodings.ranges().concerns(stream) {
+            return None;
+        }
+        // A message in which a mapping has found nothing is a dead letter, and would count twice after its replay.
+        let is_blank = stored.message.mapping.is_zero();
+        let records = if is_blank { std::slice::from_ref(blank) } else { originals };
+        records.iter().find_map(|record| self.lens.redecoding_of(stored.block_number, record))?;
+        let mut slots = Vec::new();
+        for slot in records.iter().map(Slot::of) {
+            if !slots.contains(&slot) {
+                slots.push(slot);
+            }
+        }
+        Some(MessageSlots { slots, is_blank })
+    }
+
+    /// Returns the values of a message's slots, or those that replace them. A slot that only has repeats yields none.
+    fn decode_again(
+        &mut self,
+        stored: &StoredMessage,
+        MessageSlots { slots, is_blank }: &MessageSlots,
+        distinct: Vec<(u32, ObservationRecord)>,
+        blank: &ObservationRecord,
+    ) -> Result<Vec<ObservationRecord>, HistoryError> {
+        let message = &stored.message;
+        let claimed_ms = message.claimed_id().map_or(message.time_ms, |signed| signed.time_ms);
+        let time = EventTime::of_message(claimed_ms, message.time_ms);
+        let raw = RawMessage { source: blank.source, mapping: message.mapping, time, payload: message.payload.clone() };
+        let redecoder =
+            self.redecoder.get_or_insert_with(|| Redecoder::new(self.stores, self.lens.redecodings.clone()));
+        let mut records = Vec::new();
+        for slot in slots {
+            let row = Vec::from_iter(distinct.iter().map(|(_, it)| it).filter(|it| Slot::of(it) == *slot).cloned());
+            let Some(first) = row.first().or(is_blank.then_some(blank)) else { continue };
+            let replacement = match redecoder.mapping_for(stored.block_number, first) {
+                Some(mapping) => redecoder.replace(&raw, slots, first, mapping)?,
+                None => None,
+            };
+            records.extend(replacement.unwrap_or(row));
+        }
+        Ok(records)
+    }
+
+    /// Removes the values that repeat those of earlier messages, if the view leaves them out.
+    fn without_repeats(
+        &mut self,
+        stream: B256,
+        stored: &StoredMessage,
+        mut records: Vec<(u32, ObservationRecord)>,
+    ) -> Result<Vec<(u32, ObservationRecord)>, HistoryError> {
         // A signed message has its own sequence number, even if another mapping has decoded it.
-        if !self.omissions.repeats
+        if !self.lens.omissions.repeats
             || !stored.message.signature.is_empty()
             || !records.iter().any(|(_, it)| it.can_repeat())
         {
@@ -260,30 +346,29 @@ impl<'a> PrivateView<'a> {
         Ok(records)
     }
 
-    /// Returns the observations of a message, which have no transaction or log yet. A replay has none. Neither has an
-    /// invalid message, which is noted as a gap.
-    fn decode_all(&mut self, stream: B256, stored: &StoredMessage) -> Result<Vec<ObservationRecord>, HistoryError> {
+    /// Returns the readings of a message, or `None` for a replay and for an invalid message, which is noted as a gap.
+    fn read_once(&mut self, stream: B256, stored: &StoredMessage) -> Result<Option<Readings>, HistoryError> {
         let source = stored.position.device;
         let span = stored.span;
-        let readings = self.read(stored)?.unwrap_or_else(|fault| {
+        let readings = self.read(stored)?.inspect_err(|fault| {
             let reason = match fault {
                 MessageFault::Signature => GapReason::BadSignature,
                 MessageFault::Payload => GapReason::Undecodable,
                 MessageFault::Misdated => GapReason::Misdated,
             };
             self.gaps.push(gap(reason, Some(source), span.first_ms..span.last_ms.saturating_add(1)));
-            Readings::default()
         });
+        let Ok(readings) = readings else { return Ok(None) };
 
         let domain = self.stores.spec().signing_domain();
         let store = self.store();
         let replay = self.mappings.replay::<HistoryError>(&mut self.state, domain, store, stream, stored, &readings)?;
         if replay == Replay::Certain {
-            return Ok(Vec::new());
+            return Ok(None);
         }
 
         let possible_duplicate = readings.possible_duplicate || replay == Replay::Possible;
-        Ok(records_of(stream, stored, Readings { possible_duplicate, ..readings }))
+        Ok(Some(Readings { possible_duplicate, ..readings }))
     }
 
     /// Returns the observations of a message that a scan selects, in the scan's direction.
@@ -431,8 +516,9 @@ impl<'a> PrivateView<'a> {
                 // A rollup stands for a whole batch, so it cannot be used if the cursor lies within the batch.
                 let within = from.filter(|from| from.position.batch == batch && *from != start);
                 if within.is_none()
+                    && !self.is_decoded_again(stream, batch)?
                     && let Some(rollup) = store.memo(stream, batch, || self.roll_up_uncorrected(stream, batch))?
-                    && rollup.selected(scan, &self.omissions.invalid).is_some_and(|minutes| page.merge(&minutes))
+                    && rollup.selected(scan, &self.lens.omissions.invalid).is_some_and(|minutes| page.merge(&minutes))
                 {
                     self.gaps.extend(&rollup.gaps);
                     steps += rollup.gaps.len();
@@ -451,11 +537,20 @@ impl<'a> PrivateView<'a> {
         }
     }
 
+    /// Returns whether the view may decode some messages of a batch again.
+    fn is_decoded_again(&mut self, stream: B256, batch: u64) -> Result<bool, HistoryError> {
+        if !self.lens.redecodings.ranges().concerns(stream) {
+            return Ok(false);
+        }
+        let header = self.header(stream, batch)?;
+        Ok(self.lens.redecodings.ranges().touches(stream, B256::ZERO, &(header.firstMs..=header.lastMs)))
+    }
+
     /// Rolls up a batch without the corrections, because the rollup outlasts their changes.
     fn roll_up_uncorrected(&mut self, stream: B256, batch: u64) -> Result<Option<Rollup>, HistoryError> {
-        let invalid = take(&mut self.omissions.invalid);
+        let lens = self.set_lens(Lens::of(self.stores, ReadingView::Distinct)?);
         let rollup = self.roll_up(stream, batch);
-        self.omissions.invalid = invalid;
+        self.set_lens(lens);
         rollup
     }
 
@@ -666,29 +761,33 @@ impl<'a> PrivateView<'a> {
 }
 
 fn records_of(stream: B256, stored: &StoredMessage, readings: Readings) -> Vec<ObservationRecord> {
+    let blank = blank_record(stream, stored, &readings);
+    readings.observations.into_iter().map(|value| with_value(&blank, value)).collect()
+}
+
+/// Returns a record with a message's provenance and time, but without a value, a transaction or a log.
+fn blank_record(stream: B256, stored: &StoredMessage, readings: &Readings) -> ObservationRecord {
     let source = stored.position.device;
     let trust_level = if readings.is_from_device() { TrustLevel::Device } else { TrustLevel::Gateway };
-    let possible_duplicate = readings.possible_duplicate;
-    let records = readings.observations.into_iter().map(|observation| ObservationRecord {
+    ObservationRecord {
         origin: ObservationOrigin::Observed,
         transaction: 0,
         log: None,
         source,
         fleet: (source != stream).then_some(stream),
         trust_level: trust_level as u8,
-        possible_duplicate,
+        possible_duplicate: readings.possible_duplicate,
         mapping_id: stored.message.mapping,
-        subject: observation.subject,
-        property: observation.property,
-        kind: observation.kind as u8,
-        number: observation.number.into_raw(),
-        exponent: observation.exponent,
-        time_ms: observation.time_ms,
-        time_source: observation.time_source as u8,
-        unit: observation.unit,
-        data: observation.data.into(),
-    });
-    records.collect()
+        subject: source,
+        property: B256::ZERO,
+        kind: 0,
+        number: Default::default(),
+        exponent: 0,
+        time_ms: stored.span.first_ms,
+        time_source: TimeSource::Message as u8,
+        unit: String::new(),
+        data: Default::default(),
+    }
 }
 
 fn not_in_state(stream: B256, what: &str) -> HistoryError {

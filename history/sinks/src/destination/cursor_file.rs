@@ -159,7 +159,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let at = EventId::start_of;
         let open = || CursorFile::open(&directory.path().join("erp.cursor"), B256::ZERO).unwrap();
-        let of = |owner| crate::Backlog { owner, stream: None };
+        let of = |owner| crate::Backlog::private(owner, None);
         let hash = B256::repeat_byte(4);
         let cursor = |next: u64, late| Cursor {
             next: at(next),

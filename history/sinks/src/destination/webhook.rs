@@ -173,11 +173,11 @@ impl WebhookTarget {
     async fn post_all(&self, events: Vec<&Event>, genesis_hash: B256) -> Result<(), Undelivered> {
         for event in events {
             for (part, body) in event.cloud_events(genesis_hash) {
-                match self.post(event, part, body.clone()).await {
+                match self.post(event, &part, body.clone()).await {
                     // Repeating the event would hold up all later ones forever. A receiver that refuses everything, for
                     // example because it has the wrong secret, also refuses the notice, so nothing is omitted then.
                     Err(Undelivered { is_refused: true, id, error, .. }) => {
-                        self.post(event, part, omission(&body)).await?;
+                        self.post(event, &part, omission(&body)).await?;
                         self.cursor.note_omission(id).await.map_err(|error| Undelivered::new(id, error))?;
                         let file = self.cursor.omissions();
                         tracing::error!(%error, file = %file.display(), "the webhook refused an event; delivered a notice instead");
@@ -190,17 +190,16 @@ impl WebhookTarget {
     }
 
     /// Posts a part of an event. A failure names the event's own ID, so that all of its parts are repeated.
-    async fn post(&self, event: &Event, part: EventId, body: Vec<u8>) -> Result<(), Undelivered> {
+    async fn post(&self, event: &Event, id: &str, body: Vec<u8>) -> Result<(), Undelivered> {
         let failed = |problem, detail: String| Undelivered::new(event.id, SinkError::new(problem, detail));
 
-        let id = part.to_string();
         // Each attempt has its own timestamp, because receivers reject those older than five minutes.
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
-        let signatures: Result<Vec<_>, _> = self.signers.iter().map(|signer| signer.sign(&id, now, &body)).collect();
+        let signatures: Result<Vec<_>, _> = self.signers.iter().map(|signer| signer.sign(id, now, &body)).collect();
         let signatures = signatures.map_err(|error| failed(SinkProblem::Configuration, error.to_string()))?;
         let request = (self.client.post(self.url.clone()))
             .header(header::CONTENT_TYPE, CLOUD_EVENT_TYPE)
-            .header(HEADER_WEBHOOK_ID, &id)
+            .header(HEADER_WEBHOOK_ID, id)
             .header(HEADER_WEBHOOK_TIMESTAMP, now)
             .header(HEADER_WEBHOOK_SIGNATURE, signatures.join(" "));
         let response = request.body(body).send().await;

@@ -1,12 +1,13 @@
-//! Records the ranges of readings that owners mark as invalid. Only queries apply them: no other function reads this state.
+//! Records the corrections of readings. Only queries apply them: no other function reads this state.
 //!
 //! ```text
 //! 80  mapping(uint64 id => Correction):
 //!       +0 thing, +1 device, +2 property
 //!       +3 bits 0-159 author, 160-191 its member or zero, 192 is withdrawn
-//!       +4 bits 0-63 first time, 64-127 time after the last
+//!       +4 bits 0-63 first time, 64-127 time after the last, 128-191 its block if it has a mapping
 //!       +5 string reason
 //!       +6 mapping(uint32 member => has accepted)
+//!       +7 the mapping that decodes the messages again
 //! 81  bits 0-63 number of corrections, 64-127 number of changes
 //! 82  mapping(uint64 change => uint64 id)
 //! ```
@@ -15,7 +16,7 @@
 use super::{
     Result, custom,
     entry::{EntryKind, Thing},
-    observations::latest_ms,
+    observations::{latest_ms, load_decoder},
     private::{self, calling_member},
     slot,
 };
@@ -27,7 +28,7 @@ use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IThings::{self, CorrectionFault, CorrectionStep},
-    corrections::{CorrectionRecord, InvalidRange},
+    corrections::{CorrectionRecord, InvalidRange, Redecoding},
     limits::CORRECTION_REASON_BYTES_MAX,
 };
 
@@ -41,12 +42,14 @@ const AUTHORSHIP: u64 = 3;
 const TIMES: u64 = 4;
 const REASON: u64 = 5;
 const ACCEPTED: u64 = 6;
+const MAPPING: u64 = 7;
 
 const AUTHOR: Field = Field::new(0, 160);
 const MEMBER: Field = Field::new(160, 32);
 const IS_WITHDRAWN: Field = Field::new(192, 1);
 const FROM_MS: Field = Field::new(0, 64);
 const TO_MS: Field = Field::new(64, 64);
+const BLOCK: Field = Field::new(128, 64);
 const CORRECTION_COUNT: Field = Field::new(0, 64);
 const CHANGE_COUNT: Field = Field::new(64, 64);
 
@@ -55,6 +58,16 @@ fn invalid(fault: CorrectionFault) -> PrecompileError {
 }
 
 pub(super) fn invalidate(frame: &mut Frame<'_>, call: IThings::invalidateReadingsCall) -> Result<u64> {
+    make(frame, call, None)
+}
+
+pub(super) fn decode_again(frame: &mut Frame<'_>, call: IThings::decodeAgainCall) -> Result<u64> {
+    let IThings::decodeAgainCall { thing, device, mappingId, fromTimeMs, toTimeMs, reason } = call;
+    let range = IThings::invalidateReadingsCall { thing, device, property: B256::ZERO, fromTimeMs, toTimeMs, reason };
+    make(frame, range, Some(mappingId))
+}
+
+fn make(frame: &mut Frame<'_>, call: IThings::invalidateReadingsCall, mapping: Option<B256>) -> Result<u64> {
     // A broken sensor is often retired before its readings are corrected. The instances of a retired fleet have no owner.
     let entry = Thing::at(frame, call.thing)?;
     if entry.generation() == 0 || (entry.kind() == EntryKind::Instance && entry.fleet().is_none()) {
@@ -75,6 +88,9 @@ pub(super) fn invalidate(frame: &mut Frame<'_>, call: IThings::invalidateReading
     if !(1..=CORRECTION_REASON_BYTES_MAX).contains(&call.reason.len()) {
         return Err(invalid(CorrectionFault::Reason));
     }
+    if let Some(mapping) = mapping {
+        load_decoder(frame, mapping)?.ok_or_else(|| invalid(CorrectionFault::Mapping))?;
+    }
 
     let counters = frame.load(THINGS_ADDRESS, COUNTERS)?;
     let id = CORRECTION_COUNT.get_u64(counters).saturating_add(1);
@@ -87,7 +103,11 @@ pub(super) fn invalidate(frame: &mut Frame<'_>, call: IThings::invalidateReading
     let member = governance::acting_member(frame, author)?.unwrap_or_default();
     let first = frame.mapping_of(CORRECTIONS, U256::from(id))?;
     let authorship = MEMBER.set_u64(AUTHOR.set_address(U256::ZERO, author), member.into());
-    let times = TO_MS.set_u64(FROM_MS.set_u64(U256::ZERO, call.fromTimeMs), call.toTimeMs);
+    let mut times = TO_MS.set_u64(FROM_MS.set_u64(U256::ZERO, call.fromTimeMs), call.toTimeMs);
+    if let Some(mapping) = mapping {
+        times = BLOCK.set_u64(times, frame.call().block_number);
+        frame.store(THINGS_ADDRESS, offset(first, MAPPING), word(mapping))?;
+    }
     frame.store(THINGS_ADDRESS, first, word(thing))?;
     frame.store(THINGS_ADDRESS, offset(first, DEVICE), word(device))?;
     frame.store(THINGS_ADDRESS, offset(first, PROPERTY), word(call.property))?;
@@ -163,7 +183,12 @@ pub fn correction(frame: &mut Frame<'_>, id: u64) -> Result<CorrectionRecord> {
     let authorship = frame.load(THINGS_ADDRESS, offset(first, AUTHORSHIP))?;
     let times = frame.load(THINGS_ADDRESS, offset(first, TIMES))?;
     let reason = frame.load_bytes(THINGS_ADDRESS, offset(first, REASON))?;
+    let redecoding = match BLOCK.get_u64(times) {
+        0 => None,
+        block => Some(Redecoding { mapping: frame.load(THINGS_ADDRESS, offset(first, MAPPING))?.into(), block }),
+    };
     Ok(CorrectionRecord {
+        redecoding,
         range: InvalidRange { thing, device, property, times_ms: FROM_MS.get_u64(times)..TO_MS.get_u64(times) },
         author: AUTHOR.get_address(authorship),
         member: Some(MEMBER.get(authorship).saturating_to::<u32>()).filter(|member| *member != 0),

@@ -244,6 +244,7 @@ impl Precompile for Things {
             abi::withdrawCall::SELECTOR => frame.dispatch(Write, balances::withdraw),
             abi::countReadingsCall::SELECTOR => frame.dispatch(Write, counts::count_readings),
             abi::invalidateReadingsCall::SELECTOR => frame.dispatch(Write, corrections::invalidate),
+            abi::decodeAgainCall::SELECTOR => frame.dispatch(Write, corrections::decode_again),
             abi::acceptCorrectionCall::SELECTOR => frame.dispatch(Write, corrections::accept),
             abi::withdrawCorrectionCall::SELECTOR => frame.dispatch(Write, corrections::withdraw),
             selector => settlement::call(frame, selector),

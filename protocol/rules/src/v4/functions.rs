@@ -6,6 +6,7 @@ pub(crate) const THINGS: Functions = Functions {
         (0x2a85_5da1, "invalidateReadings(bytes32,bytes32,bytes32,uint64,uint64,string)"),
         (0x2fc0_de9c, "deliveryOf(uint256)"),
         (0x3f7e_b1e0, "claimOperator(address,uint64)"),
+        (0x68dd_5949, "decodeAgain(bytes32,bytes32,bytes32,uint64,uint64,string)"),
         (0x7dfc_2e09, "acceptCorrection(uint64)"),
         (0x8c7e_3d3e, "arePublished(bytes32[],uint64[],uint64[],bytes32[])"),
         (

@@ -323,8 +323,11 @@ async fn a_slow_owner_gets_one_page_between_two_pages_of_other_events() {
         assert!(private.is_sorted_by(|one, next| one < next));
     }
     // Further backlogs get the owner no more pages. The second has no batches, so one page would remove it.
-    let backlogs =
-        [fixture.stream, B256::repeat_byte(u8::MAX)].map(|stream| Backlog { owner: OWNER, stream: Some(stream) });
+    let backlogs = [fixture.stream, B256::repeat_byte(u8::MAX)].map(|stream| Backlog {
+        owner: OWNER,
+        stream: Some(stream),
+        correction: None,
+    });
     cursor.delayed.extend(backlogs.map(|backlog| (backlog, EventId::start_of(1))));
     assert_eq!((feed.advance(&mut cursor).await.unwrap().len(), cursor.delayed.len()), (2, 2));
 }
@@ -364,7 +367,7 @@ async fn long_missing_streams_delay_no_other_within_the_quota_of_their_owner() {
         let mut cursor = Cursor::default();
         let mut ids = BTreeSet::new();
         let lost = Vec::from_iter((0..further).map(|index: usize| keccak256(index.to_be_bytes())));
-        let backlogs = lost.iter().map(|stream| Backlog { owner: OWNER, stream: Some(*stream) });
+        let backlogs = lost.iter().map(|stream| Backlog { owner: OWNER, stream: Some(*stream), correction: None });
         cursor.delayed.extend(backlogs.map(|backlog| (backlog, EventId::start_of(1))));
         for (waiting, delivered) in steps {
             let waiting = Vec::from_iter(streams[waiting].iter().map(Definition::stream).chain(lost.clone()));

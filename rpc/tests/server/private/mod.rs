@@ -23,7 +23,7 @@ use pervade_client::{ClientError, rpc::decode_response};
 use pervade_contracts::{IPrivateStreams, ISemantics};
 use pervade_evm_ext::{
     StoredMapping,
-    canonical::{CanonicalContext, interpret_block},
+    canonical::{CanonicalContext, interpret_block, mark_backlogs},
     private::{self as state, PrivateState},
 };
 use pervade_private_access::{MessageDates, PrivateProgress, PrivateStreams};
@@ -362,9 +362,9 @@ impl Fixture {
         let storage = &self.node.storage;
         let block = storage.block(number).unwrap().unwrap();
         let receipts = storage.receipts(number).unwrap().unwrap();
-        storage
-            .put_observations(number, &interpret_block(&block, &receipts, &mut NoBindings).unwrap().records)
-            .unwrap();
+        let mut records = interpret_block(&block, &receipts, &mut NoBindings).unwrap().records;
+        mark_backlogs(&block.block.body.transactions, &mut records.observations);
+        storage.put_observations(number, &records).unwrap();
         self.follow();
     }
 

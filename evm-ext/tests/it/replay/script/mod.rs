@@ -77,6 +77,7 @@ pub(crate) static PRIVATE: Network = Network {
         Segment { name: "08-signatures", script: private::record_signatures },
         Segment { name: "09-chosen-times", script: private::record_chosen_times },
         Segment { name: "10-corrections", script: private::record_corrections },
+        Segment { name: "11-decoding-again", script: private::record_redecodings },
     ],
 };
 

@@ -180,6 +180,19 @@ fn new_journal_and_pruned_blocks_flag_only_the_backlog() {
 }
 
 #[test]
+fn a_sole_gateway_states_the_delay_of_a_backlog_and_of_no_live_message() {
+    let outage_seconds = 2 * pervade_contracts::batch::BACKLOG_SECONDS_MIN;
+    let mut world = World::new(0, 1, false);
+    world.send(1, "live");
+    world.drain(5_000);
+    world.crash(0, u64::from(outage_seconds) * 1_000);
+    world.send(1, "queued");
+    world.drain(u64::from(outage_seconds + 20) * 1_000);
+    let delays: Vec<_> = published(&world, 1).iter().map(|one| one.entry.delay_seconds).collect();
+    assert!(matches!(delays[..], [0, queued] if queued >= outage_seconds), "{delays:?}");
+}
+
+#[test]
 fn two_of_four_gateways_confirm_their_backlog_after_a_day() {
     // If the leader is among them, its arrival times are a day late.
     for away in [[2, 3], [0, 1]] {

@@ -28,7 +28,7 @@ pub(super) fn storable(text: &str) -> String {
 pub(super) fn push_row(rows: &mut BytesMut, event: &Event, reading: &Reading, series: i64) {
     let field = &reading.field;
     let private = reading.batch.zip(event.id.private);
-    rows.put_i16(COLUMNS + if private.is_some() { PRIVATE_COLUMNS } else { 0 });
+    rows.put_i16(COLUMNS + if private.is_some() { PRIVATE_COLUMNS } else { 0 } + i16::from(field.decoded_by.is_some()));
     push(rows, &((event.time_ms.min(TIME_MS_MAX).cast_signed() - EPOCH_MS) * 1_000).to_be_bytes());
     push(rows, &series.to_be_bytes());
     push(rows, &event.id.block.to_be_bytes());
@@ -57,6 +57,9 @@ pub(super) fn push_row(rows: &mut BytesMut, event: &Event, reading: &Reading, se
         push(rows, &batch.number.to_be_bytes());
         push(rows, &((i64::from(batch.day) - EPOCH_DAYS) as i32).to_be_bytes());
         push(rows, &i16::from(at.message).to_be_bytes());
+    }
+    if let Some(correction) = field.decoded_by {
+        push(rows, &correction.to_be_bytes());
     }
 }
 

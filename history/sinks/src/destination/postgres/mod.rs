@@ -19,9 +19,9 @@ use claim::Claim;
 use copy::storable;
 use futures_util::SinkExt;
 use pervade_host::tls::{Credential, Secret};
-use pervade_rpc_types::SinkProblem;
+use pervade_rpc_types::{SinkProblem, TimeSource};
 use serde_json::{Value, json};
-use std::{net::IpAddr, path::PathBuf, pin::pin, time::Duration};
+use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, pin::pin, time::Duration};
 use tokio::task::JoinSet;
 use tokio_postgres::{
     Client, Config, Transaction,
@@ -267,16 +267,22 @@ impl PostgresTarget {
         if events.iter().any(is_private) {
             schema::add_private(&transaction, schema).await.map_err(explain)?;
         }
-        if events.iter().any(|event| matches!(event.body, Body::Record(RecordKind::Correction, _))) {
+        // The view of release 0.4.0 has no name for the time of a backlog.
+        let needs_new_views = |event: &Event| match &event.body {
+            Body::Record(kind, _) => *kind == RecordKind::Correction,
+            Body::Reading(reading) => reading.field.time_source == TimeSource::Backlog,
+        };
+        if events.iter().any(needs_new_views) {
             schema::add_corrections(&transaction, schema).await.map_err(explain)?;
         }
-        let (private, public): (Vec<_>, _) =
-            events.iter().filter_map(ReadingRow::of).partition(|row| is_private(row.event));
-        for (table, readings) in [(schema::READING_VALUES, public), (schema::PRIVATE_READING_VALUES, private)] {
-            if !readings.is_empty() {
-                add_series(&transaction, schema, series, &readings).await.map_err(explain)?;
-                copy_readings(&transaction, &table.with_columns(schema), series, &readings).await.map_err(explain)?;
-            }
+        let mut by_kind = BTreeMap::<_, Vec<_>>::new();
+        for row in events.iter().filter_map(ReadingRow::of) {
+            by_kind.entry((is_private(row.event), row.event.decoded_by().is_some())).or_default().push(row);
+        }
+        for ((is_private, is_decoded_again), readings) in by_kind {
+            let table = schema::reading_values(is_private, is_decoded_again);
+            add_series(&transaction, schema, series, &readings).await.map_err(explain)?;
+            copy_readings(&transaction, &table.with_columns(schema), series, &readings).await.map_err(explain)?;
         }
 
         for (kind, table) in schema::RECORD_TABLES {

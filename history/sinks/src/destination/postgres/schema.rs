@@ -69,10 +69,11 @@ const READING: &[Column] = &[
     optional("value", "numeric"),
     optional("text_value", "text"),
 ];
-pub(super) const READING_VALUES: Table = Table { name: "reading_values", columns: &[READING] };
+const READING_VALUES: Table = Table { name: "reading_values", columns: &[READING] };
 /// The columns that [`add_private`] adds to `reading_values`.
 const BATCH: &[Column] = &[optional("batch", "bigint"), optional("day", "date"), optional("message_index", "smallint")];
-pub(super) const PRIVATE_READING_VALUES: Table = Table { name: "reading_values", columns: &[READING, BATCH] };
+/// The column that [`add_corrections`] adds to `reading_values`.
+const DECODED: &[Column] = &[optional("decoded_by", "bigint")];
 const RECORD: &[Column] = &[
     Column { name: "id", kind: "text", constraint: "COLLATE \"C\" PRIMARY KEY" },
     required("time", TIME),
@@ -174,6 +175,7 @@ const CORRECTIONS: Table = Table {
             required("author", "text"),
             required("reason", "text"),
             required("status", "text"),
+            optional("mapping_id", "text"),
         ],
     ],
 };
@@ -219,22 +221,42 @@ const VIEW: &str = "
         CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 1)::numeric END AS latitude,
         CASE WHEN s.kind = 'position' THEN split_part(v.text_value, ',', 2)::numeric END AS longitude,
         (ARRAY['none', 'gateway', 'quorum', 'device'])[v.trust_level + 1] AS trust_level,
-        (ARRAY['payload', 'message', 'fallback'])[v.time_source + 1] AS time_source,
+        (ARRAY['payload', 'message', 'fallback', 'backlog'])[v.time_source + 1] AS time_source,
         v.possible_duplicate, s.kind, s.thing, s.fleet, s.subject, s.mapping_id, v.series_id, v.block_number,
         concat_ws('-', to_char(v.block_number, 'FM000000000000'), to_char(v.transaction_index, 'FM9999000000'),
-            to_char(v.log_index + 1, 'FM9990000000'), {index}) COLLATE \"C\" AS id
+            to_char(v.log_index + 1, 'FM9990000000'), {index}) COLLATE \"C\" AS id{more}
     FROM {schema}.reading_values v JOIN {schema}.series s ON s.id = v.series_id {condition};
 ";
-/// The condition that no applied correction covers a reading.
+/// The corrections whose last change has left them applied.
+const APPLIED: &str = "(
+    SELECT * FROM {schema}.corrections a WHERE a.status = 'applied'
+        AND NOT EXISTS (SELECT FROM {schema}.corrections n WHERE n.correction_id = a.correction_id AND n.id > a.id))";
+/// The condition that a reading counts. It must not be invalid, and of a thing's readings with one time and block, it must
+/// be among those of the newest correction that has any.
 const IS_VALID: &str = "
     WHERE NOT EXISTS (
-        SELECT FROM {schema}.corrections c
-        WHERE c.status = 'applied' AND c.thing = coalesce(s.fleet, s.thing) AND s.thing = coalesce(c.device, s.thing)
-            AND s.property_id = coalesce(c.property_id, s.property_id) AND v.time >= c.from_time AND v.time < c.to_time
-            AND NOT EXISTS (SELECT FROM {schema}.corrections n WHERE n.correction_id = c.correction_id AND n.id > c.id))
+        SELECT FROM {applied} c
+        WHERE c.mapping_id IS NULL AND c.thing = coalesce(s.fleet, s.thing) AND s.thing = coalesce(c.device, s.thing)
+            AND s.property_id = coalesce(c.property_id, s.property_id) AND v.time >= c.from_time AND v.time < c.to_time)
+    AND (v.decoded_by IS NULL OR v.decoded_by IN (SELECT correction_id FROM {applied} c))
+    AND NOT EXISTS (
+        SELECT FROM {schema}.reading_values d JOIN {schema}.series t ON t.id = d.series_id
+        WHERE d.decoded_by > coalesce(v.decoded_by, 0) AND d.decoded_by IN (SELECT correction_id FROM {applied} c)
+            AND d.block_number = v.block_number AND d.time = v.time AND t.thing = s.thing)
 ";
 const PUBLIC_INDEX: &str = "to_char(v.value_index, 'FM9999900000')";
 const PRIVATE_PREFIX: &str = "'00000-' || substr(s.thing, 3) || '-' || to_char(v.message_index, 'FM000')";
+
+/// Returns the columns of `reading_values` that a kind of reading fills.
+pub(super) const fn reading_values(is_private: bool, is_decoded_again: bool) -> Table {
+    let columns: &[&[Column]] = match (is_private, is_decoded_again) {
+        (false, false) => &[READING],
+        (false, true) => &[READING, DECODED],
+        (true, false) => &[READING, BATCH],
+        (true, true) => &[READING, BATCH, DECODED],
+    };
+    Table { columns, ..READING_VALUES }
+}
 
 impl Table {
     fn create(&self, schema: &str) -> String {
@@ -286,10 +308,16 @@ impl Additions {
 
     /// Returns the statements that create or replace the views.
     fn views(self, schema: &str) -> String {
-        let view = |name, condition| VIEW.replace("{view}", name).replace("{condition}", condition);
+        let view = |name, end_of_id: &str, more, condition| {
+            let script = VIEW.replace("{view}", name).replace("{index}", &format!("{{index}}{end_of_id}"));
+            script.replace("{more}", more).replace("{condition}", condition).replace("{applied}", APPLIED)
+        };
         let script = match self.corrections {
-            true => view("readings", IS_VALID) + &view("original_readings", ""),
-            false => view("readings", ""),
+            true => {
+                view("readings", ", 'c' || v.decoded_by", ", v.decoded_by", IS_VALID)
+                    + &view("original_readings", "", "", "WHERE v.decoded_by IS NULL")
+            }
+            false => view("readings", "", "", ""),
         };
         // The prefix is null for a public reading, and `concat_ws` skips nulls.
         let index = if self.private { format!("{PRIVATE_PREFIX}, {PUBLIC_INDEX}") } else { PUBLIC_INDEX.to_owned() };
@@ -389,13 +417,20 @@ pub(super) async fn has_private(transaction: &Transaction<'_>, schema: &str) -> 
 
 /// Adds the table of corrections and the views that go with it, unless they exist.
 ///
-/// A schema of release 0.4.0 gets them with the first correction, so that an upgrade needs no permission to change it.
+/// A schema of release 0.4.0 gets them with the first correction or backlog, so that an upgrade needs no permission to change it.
 pub(super) async fn add_corrections(transaction: &Transaction<'_>, schema: &str) -> Result<(), tokio_postgres::Error> {
     let before = Additions::read(transaction, schema).await?;
     if before.corrections {
         return Ok(());
     }
     let script = [
+        // As in `add_private`, this takes the locks in the order of queries.
+        before.views(schema),
+        format!("ALTER TABLE {schema}.reading_values ADD COLUMN IF NOT EXISTS decoded_by bigint;"),
+        format!(
+            "CREATE INDEX IF NOT EXISTS decoded_values ON {schema}.reading_values (block_number, time) \
+             WHERE decoded_by IS NOT NULL;"
+        ),
         CORRECTIONS.create(schema),
         format!("CREATE INDEX ON {schema}.corrections (thing); CREATE INDEX ON {schema}.corrections (correction_id);"),
         Additions { corrections: true, ..before }.views(schema),

@@ -6,6 +6,7 @@ mod lookups;
 mod meters;
 mod model;
 mod mutations;
+mod redecoding;
 mod replays;
 mod twins;
 

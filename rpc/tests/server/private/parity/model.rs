@@ -51,6 +51,8 @@ pub(super) struct Reading {
 #[derive(Default)]
 pub(super) struct Model {
     readings: Vec<(u32, Reading)>,
+    /// The position of each message's first reading.
+    messages: Vec<usize>,
     sequences: BTreeSet<i64>,
 }
 
@@ -62,6 +64,7 @@ impl Model {
             (false, Signature::None) => (arrival_ms, TrustLevel::Gateway),
             _ => return,
         };
+        self.messages.push(self.readings.len());
         let message_ms = if message_ms + 730 * DAY_MS < arrival_ms { arrival_ms } else { message_ms };
         for ((iri, more, ahead_ms), time_ms) in
             [("urn:t", 0, 30_000), ("urn:h", 100, 3_600_000)].into_iter().zip(report.times_ms)
@@ -75,6 +78,19 @@ impl Model {
             let value = report.value + more;
             self.readings.push((report.device, Reading { time_ms, property, value, time_source, trust_level }));
         }
+    }
+
+    /// Returns the number of messages so far.
+    pub(super) fn message_count(&self) -> usize {
+        self.messages.len()
+    }
+
+    /// Returns the readings of each message of a device, after the message's position among all.
+    pub(super) fn messages(&self, device: u32) -> Vec<(usize, Vec<Reading>)> {
+        let ends = self.messages.iter().skip(1).copied().chain([self.readings.len()]);
+        let all = self.messages.iter().zip(ends).map(|(start, end)| &self.readings[*start..end]);
+        let own = all.map(|readings| readings.iter().filter(|(of, _)| *of == device).map(|(_, it)| *it).collect());
+        own.enumerate().collect()
     }
 
     /// Returns the readings that count once, from a list in the order of their arrival.

@@ -64,6 +64,14 @@ async fn correction_changes_no_bill() {
     assert!(before.iter().all(|(due, _)| *due > 0), "{before:?}");
 
     let fixture = &market.fixture;
+    let doubled = fixture.define_mapping(r#"{"observations":[{"property":"urn:t","value":"$.t","scale":2}]}"#).await;
+    fixture.decode_again(Some(1), doubled, &(0..fixture.now_ms())).await;
+    for source in fixture.twins(1) {
+        let entries = fixture.query(OBSERVATIONS, "observations", source, &(0..u64::MAX), json!({})).await;
+        assert!(entries.iter().any(|entry| entry["decodedBy"].is_string()), "{entries:?}");
+    }
+    assert_eq!(ids.map(|id| market.amounts(id)), before);
+
     fixture.invalidate(Some(1), B256::ZERO, &(0..fixture.now_ms())).await;
     for source in fixture.twins(1) {
         assert!(fixture.query(OBSERVATIONS, "observations", source, &(0..u64::MAX), json!({})).await.is_empty());

@@ -1,25 +1,35 @@
-//! Decides which readings this node's queries leave out.
+//! Decides which readings this node's queries leave out, and which messages they decode again.
 //!
 //! ```text
-//!  state ──► CorrectionCache ──► Omissions ─┬─► observation index ─┬─► queries, aggregates, charts, exports
-//!                  │                        └─► private decoder ───┘
+//!  state ──► CorrectionCache ──► Lens ─┬─► observation index ─┬─► Redecoder ──► queries, aggregates, charts, exports
+//!                  │                   └─► private decoder ───┘
 //!                  └──► events ──► sinks and archives, which keep the readings and apply each status
 //! ```
 //!
 //! An owner is often a party to an agreement about its readings, and must not be able to hide them from the other party.
 //! A member's nodes therefore apply a correction only if that member has made or accepted it. A node without a member
 //! applies all.
+mod calldata;
+mod lens;
+mod redecoder;
+
+pub(crate) use lens::{Lens, Marks, ReadingKey};
+pub(crate) use redecoder::{RawMessage, Redecoder, Slot, with_value};
+
 use crate::{
     HistoryError, HistoryStores,
     private::{latest_state, stream_of_device},
 };
 use alloy_primitives::{B256, U64};
+use lens::CorrectionSet;
 use parking_lot::{Mutex, MutexGuard};
-use pervade_contracts::corrections::{CorrectionRecord, InvalidRanges};
+use pervade_contracts::{
+    IThings::{CorrectionChanged, CorrectionStep},
+    corrections::CorrectionRecord,
+};
 use pervade_evm_ext::things;
-use pervade_rpc_types::{Correction, CorrectionFilter, CorrectionStatus, ReadingView};
-use pervade_storage::Omissions;
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use pervade_rpc_types::{Correction, CorrectionChange, CorrectionFilter, CorrectionStatus};
+use std::{collections::BTreeMap, time::Instant};
 
 /// The maximum number of corrections per response.
 pub const CORRECTIONS_MAX: usize = 256;
@@ -37,21 +47,34 @@ struct Known {
     /// The number of changes that have been read.
     changes: u64,
     all: BTreeMap<u64, Correction>,
-    applied: Arc<InvalidRanges>,
+    applied: CorrectionSet,
     /// The applied and the pending ones.
-    in_force: Arc<InvalidRanges>,
+    in_force: CorrectionSet,
 }
 
 impl Known {
     fn put(&mut self, id: u64, record: CorrectionRecord, status: CorrectionStatus) {
-        let CorrectionRecord { range, author, reason, .. } = record;
-        Arc::make_mut(&mut self.applied).set(id, &range, status == CorrectionStatus::Applied);
-        Arc::make_mut(&mut self.in_force).set(id, &range, status != CorrectionStatus::Withdrawn);
+        self.applied.set(id, &record, status == CorrectionStatus::Applied);
+        self.in_force.set(id, &record, status != CorrectionStatus::Withdrawn);
+        let CorrectionRecord { range, author, reason, redecoding, .. } = record;
+        let mapping_id = redecoding.map(|it| it.mapping);
+        let before_block = redecoding.map(|it| U64::from(it.block));
         let [device, property] = [range.device, range.property].map(|name| (!name.is_zero()).then_some(name));
         let [from_time_ms, to_time_ms] = [range.times_ms.start, range.times_ms.end].map(U64::from);
         let thing = range.thing;
-        let correction =
-            Correction { id: U64::from(id), thing, device, property, from_time_ms, to_time_ms, author, reason, status };
+        let correction = Correction {
+            id: U64::from(id),
+            thing,
+            device,
+            property,
+            from_time_ms,
+            to_time_ms,
+            mapping_id,
+            before_block,
+            author,
+            reason,
+            status,
+        };
         self.all.insert(id, correction);
     }
 }
@@ -103,24 +126,23 @@ fn not_in_state(id: u64) -> HistoryError {
     HistoryError::Internal { reason: format!("the state lacks a change of correction {id}; try again") }
 }
 
-/// Returns what a view of the readings leaves out.
-pub(crate) fn omissions(stores: &HistoryStores, view: ReadingView) -> Result<Omissions, HistoryError> {
-    Ok(match view {
-        ReadingView::Original => Omissions::default(),
-        ReadingView::Distinct => Omissions { repeats: true, ..Omissions::default() },
-        ReadingView::Corrected => Omissions { repeats: true, invalid: current(stores)?.applied.clone() },
-    })
-}
-
-/// Returns the corrections that have not been withdrawn, whether or not this node applies them.
-pub(crate) fn in_force(stores: &HistoryStores) -> Result<Arc<InvalidRanges>, HistoryError> {
-    Ok(current(stores)?.in_force.clone())
-}
-
-/// Returns a correction with a status that is at least as new as one of its changes.
-pub(crate) fn after_change(stores: &HistoryStores, id: u64, change: u64) -> Result<Correction, HistoryError> {
+/// Describes a change. The correction's status is at least as new as that change.
+pub(crate) fn after_change(stores: &HistoryStores, log: &CorrectionChanged) -> Result<CorrectionChange, HistoryError> {
     let known = current(stores)?;
-    known.all.get(&id).filter(|_| change < known.changes).cloned().ok_or_else(|| not_in_state(id))
+    let correction = known.all.get(&log.id).filter(|_| log.change < known.changes).cloned();
+    let correction = correction.ok_or_else(|| not_in_state(log.id))?;
+    if correction.mapping_id.is_none() || correction.status != CorrectionStatus::Applied {
+        return Ok(CorrectionChange { correction, adds_readings: false });
+    }
+
+    // A sink fetches the new values once its member has agreed, so that no other member can fill its database.
+    let mut state = latest_state(stores);
+    let maker = state.correction(log.id)?.and_then(|record| record.member);
+    let adds_readings = match known.member.filter(|member| Some(*member) != maker) {
+        Some(member) => log.step == CorrectionStep::Accepted && state.member_of(log.account)? == Some(member),
+        None => log.step == CorrectionStep::Made,
+    };
+    Ok(CorrectionChange { correction, adds_readings })
 }
 
 /// Returns up to [`CORRECTIONS_MAX`] corrections in the order of their IDs, including withdrawn ones.
