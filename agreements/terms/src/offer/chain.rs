@@ -111,7 +111,10 @@ pub fn bundled_models() -> impl Iterator<Item = &'static str> {
 /// The names and models of the bundled mappings, by their text without formatting.
 static BUNDLED: LazyLock<BTreeMap<String, [&str; 2]>> = LazyLock::new(|| {
     let compact = |text: &str| json::parse(text.as_bytes(), DOCUMENT_DEPTH_MAX).ok().map(|it| json::write(&it));
-    FILES.iter().filter_map(|&[name, text, model]| Some((compact(text)?, [name, model]))).collect()
+    // The plugs that release 0.4.0 has registered keep its mapping.
+    let plug = FILES.iter().find(|[name, ..]| *name == "energy-meter/tasmota-energy");
+    let undated = plug.map(|&[name, _, model]| [name, include_str!("undated-tasmota-energy.json"), model]);
+    FILES.iter().chain(&undated).filter_map(|&[name, text, model]| Some((compact(text)?, [name, model]))).collect()
 });
 
 impl MappingDocument {
@@ -154,9 +157,11 @@ impl MappingDocument {
         matches!(self.name, Some("smart-meter/ocmf" | "smart-meter/ocpp" | "smart-meter/ocpp-j"))
     }
 
-    /// Returns whether the readings of an unsigned message certainly get the time of its arrival.
+    /// Returns whether the readings of an unsigned message get the time of its arrival by default.
     pub(crate) fn lacks_timestamps(&self) -> bool {
         !["\"time\"", "Senml", "Sparkplug"].iter().any(|it| self.text.contains(it))
+            // A plug's time counts only if its owner has switched the UTC offset on.
+            || self.name.is_some_and(|name| name.ends_with("tasmota-energy"))
     }
 
     /// Returns the subjects that the readings of a property can have.
