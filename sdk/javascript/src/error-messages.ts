@@ -47,7 +47,7 @@ export const errorMessages: Record<string, { message: string; members: Record<st
   "NotFailed": {"message":"Firing {number} of trigger {triggerId} has not failed, or cannot be retried or skipped before its queued calls have run.","members":{}},
   "Bound": {"message":"A binding grant forbids this change until time {until}; wait until then, or ask the consumer to release the grant.","members":{}},
   "InvalidBindingGrant": {"message":"A binding grant must include the watch operation and expire in the future.","members":{}},
-  "InvalidCorrection": {"message":"The correction is invalid. {fault}.","members":{"fault":["Its range must end after its start, and not in the future","Its range must not start before the caller got the thing","Only a private fleet takes a device, so name a public device as the thing","Its reason must have 1 to 256 bytes","No correction has this ID","It has been withdrawn"]}},
+  "InvalidCorrection": {"message":"The correction is invalid. {fault}.","members":{"fault":["Its range must end after its start, and not in the future","Its range must not start before the caller got the thing","Only a private fleet takes a device, so name a public device as the thing","Its reason must have 1 to 256 bytes","No correction has this ID","It has been withdrawn","Its mapping is not defined"]}},
   "NotBound": {"message":"Account {consumer} has no binding grant on this thing.","members":{}},
   "OtherVersion": {"message":"The consumer's version is {current}, where 0 means that it is not a service. Check its code, and grant to that version.","members":{}},
   "Underfunded": {"message":"The funds are insufficient: {needed} wei are needed.","members":{}},
