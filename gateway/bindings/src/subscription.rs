@@ -55,7 +55,8 @@ pub struct Resumption {
     pub known_endpoint: Option<u64>,
     /// The [data topics](crate::is_sparkplug_data) of the Sparkplug edge nodes and devices that were online.
     pub known_devices: Vec<String>,
-    /// Whether the backlog of a session must not be delivered. An MQTT session is then replaced, and a queue emptied.
+    /// Whether the backlog of a session must not be delivered. An MQTT session is then replaced, a queue emptied, and
+    /// a stream read from now on.
     pub is_stale: bool,
     /// The [`ConnectionId::endpoint`] of the last message, even if the session is stale. A stale queue that the form names
     /// is emptied only if that is another one, because its messages cannot be copies otherwise.
@@ -73,6 +74,8 @@ struct Flags {
     is_renewed: AtomicBool,
     /// Whether any connection has found no session or queue at the broker.
     has_started_anew: AtomicBool,
+    /// Whether the position in a stale stream has been given up.
+    has_left_position: AtomicBool,
 }
 
 /// A message that a device published.
@@ -195,6 +198,11 @@ impl Subscription {
     /// Returns whether the broker has deleted the session that was [stale](Resumption::is_stale).
     pub fn is_renewed(&self) -> bool {
         self.flags.is_renewed.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the [position](Resumption::position) has been given up, because it is stale.
+    pub fn has_left_position(&self) -> bool {
+        self.flags.has_left_position.load(Ordering::Relaxed)
     }
 
     /// Sets the decryptor for a subscription whose messages are encrypted telegrams.
@@ -341,6 +349,17 @@ impl SubscriptionSink {
     /// Returns whether the session has to be deleted before it is used.
     pub(crate) fn needs_renewal(&self) -> bool {
         self.is_stale && !self.flags.is_renewed.load(Ordering::Relaxed)
+    }
+
+    /// Returns the place at which the current connection continues, if its source is a stream.
+    pub(crate) fn stream_position(&mut self) -> Option<StreamPosition> {
+        // An offset is only valid in the stream that it came from.
+        let current = self.connection.endpoint;
+        self.position.take_if(|it| matches!(it, StreamPosition::After { endpoint, .. } if *endpoint != current));
+        if self.needs_renewal() && self.position.take().is_some() {
+            self.flags.has_left_position.store(true, Ordering::Relaxed);
+        }
+        self.position
     }
 
     /// Records whether the broker has had the session or queue of the current connection.

@@ -599,3 +599,81 @@ async fn long_rabbitmq_stale_queue_is_emptied_only_if_it_can_have_copies() {
         assert_eq!((first.body[..] == *b"2", events.is_renewed()), (is_emptied, is_stale), "{first:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_rabbitmq_stream_is_drained_and_skipped_if_stale() {
+    let broker = Broker::start();
+    let gateway = gateway(broker.port, "", "s3cret");
+    let log = queue(broker.port, "log", "");
+    let send = async |to: &Thing, data: u32| {
+        let input = format!(r#"{{"data": {data}}}"#);
+        with_retries(|| invoke(&gateway, to, &input)).await.unwrap();
+    };
+    let resume = async |resumption: Resumption| {
+        let account = "0x0000000000000000000000000000000000000001";
+        gateway.resume(&log, Operation::SubscribeEvent, "e", account, resumption).await.unwrap()
+    };
+    let connected = async |events: &Subscription| {
+        while !events.is_connected() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    send(&queue(broker.port, "up", ""), 0).await;
+    let mut arguments = FieldTable::default();
+    arguments.insert("x-queue-type".into(), AMQPValue::LongString("stream".into()));
+    broker.device().await.queue_declare("log".into(), QueueDeclareOptions::durable(), arguments).await.unwrap();
+
+    let mut events = resume(Resumption::default()).await;
+    connected(&events).await;
+    send(&log, 1).await;
+    let identity = message(&mut events).await.identity;
+    drop(events);
+    let MessageId::Offset(offset) = identity.id else { panic!("{identity:?}") };
+    let endpoint = identity.connection.endpoint;
+    let position = Some(StreamPosition::After { endpoint, offset });
+    send(&log, 2).await;
+    send(&log, 3).await;
+
+    // The control is the position in another stream.
+    for (position, expected) in [
+        (position, &["2", "3"][..]),
+        (Some(StreamPosition::Since(0)), &["1", "2", "3"]),
+        (Some(StreamPosition::After { endpoint: endpoint ^ 1, offset }), &[]),
+    ] {
+        let drain = resume(Resumption { position, is_final: true, ..Resumption::default() }).await;
+        assert_eq!(finish_drain(drain).await, expected, "{position:?}");
+    }
+
+    // The drain also ends if the stream is never silent.
+    let drain = resume(Resumption { position, is_final: true, ..Resumption::default() }).await;
+    let sending = async {
+        loop {
+            send(&log, 4).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let bodies = tokio::select! {
+        bodies = timeout(Duration::from_secs(60), finish_drain(drain)) => bodies.unwrap(),
+        () = sending => unreachable!(),
+    };
+    assert_eq!(bodies[..2], ["2", "3"]);
+
+    // A stale subscription skips what it has missed, and the control does not.
+    for is_stale in [true, false] {
+        let mut events =
+            resume(Resumption { position, is_stale, last_endpoint: Some(endpoint), ..Resumption::default() }).await;
+        connected(&events).await;
+        send(&log, 5).await;
+        let first = message(&mut events).await;
+        assert_eq!((first.body[..] != *b"2", events.has_left_position()), (is_stale, is_stale), "{first:?}");
+    }
+
+    // A drain leaves the binding of a queue that its successor reads under another name of the broker.
+    let sensor = exchange(broker.port, "amq.topic", "sensor");
+    let mut events = subscribe(&gateway, &sensor).await;
+    connected(&events).await;
+    let failure = start_drain(&gateway, &sensor).await.next().await.unwrap().unwrap_err();
+    assert!(failure.reason.contains("another consumer"), "{failure}");
+    send(&sensor, 6).await;
+    assert_eq!(message(&mut events).await.body[..], *b"6");
+}

@@ -194,7 +194,7 @@ impl Intake {
         self.redeliveries.disconnect();
         self.on_disconnected();
         let state = self.redeliveries.state;
-        let is_waiting = state.next_receipt == 0 && state.arrived_at_ms != 0;
+        let is_waiting = (state.next_receipt == 0 || state.endpoint == 0) && state.arrived_at_ms != 0;
         let since = is_waiting.then_some(StreamPosition::Since(state.arrived_at_ms));
         Resumption {
             position: state.offset.map(|offset| StreamPosition::After { endpoint: state.endpoint, offset }).or(since),
@@ -269,9 +269,26 @@ impl Intake {
         }
     }
 
+    /// Stores that a stream continues at the present, so that a restart does not return to its stale offset.
+    async fn leave_position(&mut self) {
+        let state = &mut self.redeliveries.state;
+        state.endpoint = 0;
+        state.offset = None;
+        state.arrived_at_ms = self.to.journal.now_ms();
+        let feed = Some(FeedUpdate { id: self.feed.key, state: *state, receipt: None, latest: None, counter: None });
+        let (sender, synced) = tokio::sync::oneshot::channel();
+        let on_synced = Box::new(move || sender.send(()).unwrap_or_default());
+        self.to.journal.append(self.feed.tenant, Append { parts: Vec::new(), entry: None, feed, on_synced }).await;
+        let _ = synced.await;
+    }
+
     /// Records that the broker has deleted the abandoned session, so that a restart keeps the new one.
-    pub(super) async fn on_renewed(&mut self) {
-        if std::mem::take(&mut self.needs_new_session) {
+    pub(super) async fn on_renewed(&mut self, has_left_position: bool) {
+        if self.needs_new_session {
+            if has_left_position {
+                self.leave_position().await;
+            }
+            self.needs_new_session = false;
             self.backlog_warning = None;
             self.reclaim_sessions().await;
         }

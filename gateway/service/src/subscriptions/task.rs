@@ -200,7 +200,7 @@ impl SubscriptionTask {
                 intake.on_session(!messages.has_started_anew()).await;
                 self.feed.state.set(SourceState::Connected);
                 if messages.is_renewed() {
-                    intake.on_renewed().await;
+                    intake.on_renewed(messages.has_left_position()).await;
                 }
                 intake.on_connected(started_ms).await;
             }
@@ -289,7 +289,7 @@ async fn record_renewal(messages: &Subscription, intake: &mut Intake) {
     while !messages.is_renewed() {
         tokio::time::sleep(CONNECT_TICK).await;
     }
-    intake.on_renewed().await;
+    intake.on_renewed(messages.has_left_position()).await;
     std::future::pending().await
 }
 

@@ -60,11 +60,8 @@ pub(super) async fn run_subscription(
 ) -> Result<Infallible, Failure> {
     let meter = MemoryMeter::new(limits::KEPT_BYTES_MAX, limits::UNSETTLED_BYTES_MAX);
 
-    // An offset is only valid in the stream that it came from.
     let endpoint = sink.connection.endpoint;
-    sink.position
-        .take_if(|position| matches!(position, StreamPosition::After { endpoint: other, .. } if *other != endpoint));
-    let position = sink.position;
+    let position = sink.stream_position();
     let started_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
 
     // The whole setup, from the connection to the consumer, shares one timeout.
@@ -74,6 +71,8 @@ pub(super) async fn run_subscription(
         let mut client = connect().await?;
         let name = destination.queue.as_deref().unwrap_or(session);
         let (channel, mut existed) = declare(&client, client.channel().await?, name).await?;
+        // If this attempt fails later, the next one finds the queue that it has declared.
+        sink.set_resumed(existed);
         let name = short_string(name)?;
         if sink.needs_renewal() {
             let may_have_copies = destination.queue.is_none() || sink.last_endpoint.is_some_and(|it| it != endpoint);
@@ -131,7 +130,7 @@ async fn discard_backlog(channel: &Channel, name: &ShortString, sink: &mut Subsc
     }
     match channel.queue_purge(name.clone(), QueuePurgeOptions::default()).await {
         Ok(_) => Ok(()),
-        // A stream has nothing to purge. It is read from now on, because its position is that of another endpoint.
+        // A stream has nothing to purge. It is read from now on, because it has no position.
         Err(error) if reply_code(&error) == Some(NOT_IMPLEMENTED) => {
             sink.set_renewed();
             Err(Failure::unreachable(format!("{name} is a stream; reconnecting")))

@@ -9,7 +9,7 @@ use crate::{
     subscriptions::{Feed, SubscriptionManager},
 };
 use alloy_primitives::{Address, B256};
-use pervade_bindings::{AckWindow, ConnectionId, Identity, InboundMessage, Tenant};
+use pervade_bindings::{AckWindow, ConnectionId, Identity, InboundMessage, MessageId, StreamPosition, Tenant};
 use pervade_journal::Journal;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -100,5 +100,30 @@ async fn warns_once_of_a_resumed_session_that_had_ended_or_is_unknown() {
         }
         let warnings = intake.to.status.get().rejections;
         assert_eq!(warnings.first().map(|warning| (warning.reason.as_str(), warning.messages)), expected);
+    }
+}
+
+#[tokio::test]
+async fn private_stream_does_not_return_to_a_stale_offset_after_a_restart() {
+    // The control has renewed the session of another source.
+    for has_left_position in [true, false] {
+        let journal = Journal::in_memory();
+        let mut window = AckWindow::new();
+        let mut intake = super::intake(&journal).await;
+        let connection = ConnectionId { endpoint: 7, ..ConnectionId::default() };
+        let identity = Identity { connection, id: MessageId::Offset(3), is_redelivered: false };
+        intake.receive(InboundMessage { identity, ..window.put("a".into(), None) }).await;
+        assert!(window.settled().await.accepted);
+
+        let returned_ms = journal.now_ms();
+        intake.needs_new_session = true;
+        intake.on_renewed(has_left_position).await;
+        match super::intake(&journal).await.resumption().position {
+            Some(StreamPosition::Since(since_ms)) => assert!(has_left_position && since_ms >= returned_ms),
+            position => {
+                assert!(!has_left_position);
+                assert_eq!(position, Some(StreamPosition::After { endpoint: 7, offset: 3 }));
+            }
+        }
     }
 }
