@@ -33,12 +33,17 @@ impl BrokerSession {
         self.kind == SessionKind::NamedQueue
     }
 
-    /// Returns whether `next` may continue this session, so that it must not be drained.
+    /// Returns whether `next` may continue this session, which must not be drained until that is ruled out.
     ///
     /// A broker can have several names and ports, and a drain deletes a session of the gateway's own. Brokers are
     /// therefore compared only for a named queue.
     pub fn is_continued_by(&self, next: &Self) -> bool {
         self.has_same_name(next) && (self.kind != SessionKind::NamedQueue || self.has_same_broker(next))
+    }
+
+    /// Returns whether `next` is certain to continue this session, because it also names the same broker.
+    pub fn is_same(&self, next: &Self) -> bool {
+        self.has_same_name(next) && self.has_same_broker(next)
     }
 
     /// Returns whether both may be the same session, so that they cannot be connected at once.

@@ -2,6 +2,9 @@
 //!
 //! Their messages keep the old mapping, and reach the journal before those of the affordance's next subscription. That
 //! one connects meanwhile, unless it needs the same client ID or queue.
+//!
+//! A broker can have several names, so a session of the same name at another address may be the same one. Its drain is
+//! in doubt until the next subscription has connected, and starts only if that has found no session.
 use super::task::SubscriptionTask;
 use pervade_bindings::BrokerSession;
 use pervade_journal::FeedId;
@@ -13,19 +16,41 @@ pub(super) struct Drain {
     session: BrokerSession,
     /// A channel whose sender the task holds until it ends.
     running: watch::Receiver<()>,
+    /// Whether the session has to be drained, or `None` while that is in doubt.
+    is_needed: watch::Sender<Option<bool>>,
     task: AbortHandle,
 }
 
 impl Drain {
     /// Starts to drain the session of a subscription that has been stopped.
-    pub(super) fn start(task: SubscriptionTask, session: BrokerSession) -> Self {
+    pub(super) fn start(task: SubscriptionTask, session: BrokerSession, is_in_doubt: bool) -> Self {
         let feed = task.feed.key;
         let (token, running) = watch::channel(());
+        let (is_needed, mut decision) = watch::channel((!is_in_doubt).then_some(true));
         let task = tokio::spawn(async move {
             let _token = token;
-            Box::pin(task.drain()).await;
+            let is_needed = decision.wait_for(Option::is_some).await.is_ok_and(|it| *it == Some(true));
+            if is_needed {
+                Box::pin(task.drain()).await;
+            }
         });
-        Self { feed, session, running, task: task.abort_handle() }
+        Self { feed, session, running, is_needed, task: task.abort_handle() }
+    }
+
+    /// Prepares for a further description, in which the subscription `feed` uses the session `next`. Returns `false` if
+    /// that is the session of a drain in doubt, which is then obsolete.
+    pub(super) fn reconsider(&self, feed: FeedId, next: Option<&BrokerSession>) -> bool {
+        if self.feed != feed || !self.is_in_doubt() {
+            return true;
+        }
+        if !next.is_some_and(|next| self.session.is_continued_by(next)) {
+            self.is_needed.send_replace(Some(true));
+        }
+        !next.is_some_and(|next| self.session.is_same(next))
+    }
+
+    fn is_in_doubt(&self) -> bool {
+        self.is_needed.borrow().is_none()
     }
 
     pub(super) fn is_running(&self) -> bool {
@@ -43,6 +68,8 @@ impl Drop for Drain {
 #[derive(Default)]
 pub(super) struct Predecessors {
     running: Vec<watch::Receiver<()>>,
+    /// The decisions for which the drains in doubt wait.
+    in_doubt: Vec<watch::Sender<Option<bool>>>,
     /// Whether the subscription must not even connect before they have ended.
     pub(super) has_same_session: bool,
 }
@@ -53,7 +80,21 @@ impl Predecessors {
         let own = || drains.iter().filter(|drain| drain.feed == feed && drain.is_running());
         Self {
             running: own().map(|drain| drain.running.clone()).collect(),
-            has_same_session: session.is_some_and(|session| own().any(|drain| drain.session.excludes(session))),
+            in_doubt: own().filter(|drain| drain.is_in_doubt()).map(|drain| drain.is_needed.clone()).collect(),
+            has_same_session: session
+                .is_some_and(|session| own().any(|drain| !drain.is_in_doubt() && drain.session.excludes(session))),
+        }
+    }
+
+    /// Returns whether any of them waits for [`Self::decide`].
+    pub(super) fn are_in_doubt(&self) -> bool {
+        !self.in_doubt.is_empty()
+    }
+
+    /// Starts the drains in doubt if the subscription has found no session at its broker, and ends them otherwise.
+    pub(super) fn decide(&mut self, has_started_anew: bool) {
+        for is_needed in self.in_doubt.drain(..) {
+            is_needed.send_replace(Some(has_started_anew));
         }
     }
 

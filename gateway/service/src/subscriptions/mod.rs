@@ -401,17 +401,19 @@ impl SubscriptionManager {
             running.task.abort();
             let Some(session) = running.session.clone() else { continue };
             let RunningFeed { feed, operation, gateway, .. } = &running;
-            let is_continued = subscribable.iter().any(|(next_operation, next_affordance)| {
-                let is_same_affordance = next_operation == operation && next_affordance.as_str() == &*feed.affordance;
-                if !is_same_affordance && !session.is_transferable() {
-                    return false;
-                }
-                let next = self.bindings.session(&new, *next_operation, next_affordance);
-                next.is_some_and(|next| session.is_continued_by(&next))
-            });
+            let session_of =
+                |(operation, affordance): &(Operation, String)| self.bindings.session(&new, *operation, affordance);
+            let successor = subscribable.iter().find(|next| next.0 == *operation && next.1 == *feed.affordance);
+            let next = successor.and_then(session_of);
+            drains.retain(|drain| drain.reconsider(feed.key, next.as_ref()));
+            let is_continued = match session.is_transferable() {
+                true => subscribable.iter().filter_map(session_of).any(|next| session.is_same(&next)),
+                false => next.as_ref().is_some_and(|next| session.is_same(next)),
+            };
             if is_continued {
                 continue;
             }
+            let is_in_doubt = next.is_some_and(|next| session.is_continued_by(&next));
             let task = SubscriptionTask {
                 feed: feed.clone(),
                 thing: old.clone().with_origin(DescriptionOrigin::Owner(principal)),
@@ -423,7 +425,7 @@ impl SubscriptionManager {
                 delay: RESUBSCRIBE_DELAY,
                 predecessors: Predecessors::among(&drains, feed.key, None),
             };
-            drains.push(Drain::start(task, session));
+            drains.push(Drain::start(task, session, is_in_doubt));
         }
         drains
     }

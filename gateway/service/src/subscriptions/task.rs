@@ -120,18 +120,27 @@ impl SubscriptionTask {
                     return self.warn(&failure, &mut throttle);
                 }
             };
-            let has_waited = tokio::select! {
-                biased;
-                has_waited = predecessors.wait() => has_waited,
-                () = Box::pin(record_renewal(&messages, &mut intake)) => true,
-            };
-            // The predecessors write the state of the subscription too.
-            if has_waited {
-                intake = Box::pin(Intake::open(feed.clone(), self.to.clone())).await;
+            if !predecessors.are_in_doubt() {
+                Box::pin(self.follow(&mut predecessors, &messages, &mut intake)).await;
             }
-            self.forward(messages, &mut throttle, &mut intake, &mut devices, in_progress.take()).await;
+            self.forward(messages, &mut predecessors, &mut throttle, &mut intake, &mut devices, in_progress.take())
+                .await;
             feed.state.set(SourceState::Failing);
             tokio::time::sleep(self.delay).await;
+        }
+    }
+
+    /// Waits until the predecessors have ended. If any is in doubt, `messages` must have reached its broker.
+    async fn follow(&self, predecessors: &mut Predecessors, messages: &Subscription, intake: &mut Intake) {
+        predecessors.decide(messages.has_started_anew());
+        let has_waited = tokio::select! {
+            biased;
+            has_waited = predecessors.wait() => has_waited,
+            () = Box::pin(record_renewal(messages, intake)) => true,
+        };
+        // The predecessors write the state of the subscription too.
+        if has_waited {
+            *intake = Box::pin(Intake::open(self.feed.clone(), self.to.clone())).await;
         }
     }
 
@@ -174,6 +183,7 @@ impl SubscriptionTask {
     async fn forward(
         &self,
         mut messages: Subscription,
+        predecessors: &mut Predecessors,
         throttle: &mut LogThrottle,
         intake: &mut Intake,
         devices: &mut BTreeSet<String>,
@@ -194,6 +204,7 @@ impl SubscriptionTask {
 
             let is_connected = messages.is_connected();
             if is_connected && !was_connected {
+                Box::pin(self.follow(predecessors, &messages, intake)).await;
                 if throttle.is_outage {
                     self.clear_error(throttle);
                 }
@@ -212,6 +223,7 @@ impl SubscriptionTask {
             let next = match tokio::time::timeout(tick, messages.next()).await {
                 Ok(Some(next)) => next,
                 Ok(None) => return,
+                Err(_) if messages.is_connected() && predecessors.are_in_doubt() => continue,
                 Err(_) if messages.is_connected() => {
                     intake.on_idle().await;
                     continue;
@@ -227,6 +239,10 @@ impl SubscriptionTask {
 
             match next {
                 Ok(message) => {
+                    // A backlog arrives before the broker has confirmed the subscription.
+                    if predecessors.are_in_doubt() {
+                        Box::pin(self.follow(predecessors, &messages, intake)).await;
+                    }
                     self.clear_error(throttle);
                     has_unsaved_devices |= note_device(devices, &message);
                     intake.receive(message).await;

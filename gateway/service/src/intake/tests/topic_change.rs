@@ -233,7 +233,7 @@ fn forward(listener: TcpListener, port: u16) {
 
 #[tokio::test]
 async fn long_return_to_an_earlier_name_of_the_broker_keeps_what_waits_there() {
-    // The control is another broker. The first one has kept filling meanwhile, so its backlog can hold erased readings.
+    // The control is another broker. The session at the first one is deleted, so that it collects no copies.
     for (interim, expected) in
         [("alias", &["a", "waiting", "b"][..]), ("typo", &["a", "waiting", "b"]), ("other", &["a", "b"])]
     {
@@ -253,12 +253,50 @@ async fn long_return_to_an_earlier_name_of_the_broker_keeps_what_waits_there() {
         if interim != "typo" {
             let status = manager.destinations.status.clone();
             let is_connected =
-                async || status.get().sources.iter().all(|source| source.state == SourceState::Connected);
+                async || matches!(&status.get().sources[..], [source] if source.state == SourceState::Connected);
             eventually("a connection", is_connected).await;
+            manager.save_assignments().await.unwrap();
             site.stop_gateway().await;
         }
-        assert!(site.publish("old/1", "waiting"));
+        assert_eq!(site.publish("old/1", "waiting"), interim != "other");
         site.assign(Some("old/1")).await;
         assert_eq!(site.payloads_until("old/1", "b").await, expected, "{interim}");
+    }
+}
+
+#[tokio::test]
+async fn long_messages_that_wait_at_the_old_broker_are_published_first() {
+    // The control is another name of the same broker, whose session must stay.
+    for (topic, is_private, is_alias, has_typo) in
+        [("old/1", false, false, false), ("old/+", true, false, true), ("old/1", true, true, false)]
+    {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let spare_port = listener.local_addr().unwrap().port();
+        let other = start_broker();
+        let port = if is_alias { spare_port } else { other.port };
+        let mut site = Site { other_ports: vec![spare_port, other.port], ..Site::new(is_private) };
+        if is_alias {
+            forward(listener, site.broker.port);
+        } else {
+            tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+        }
+        site.assign(Some(topic)).await;
+        site.stop_gateway().await;
+        assert!(site.publish("old/1", "a") && site.publish("old/1", "b"));
+
+        if has_typo {
+            let status = site.begin_change(spare_port, Some(topic)).await.destinations.status.clone();
+            let has_failed = async || status.get().sources.iter().any(|source| source.state == SourceState::Failing);
+            eventually("the report of the typo", has_failed).await;
+        }
+        let status = site.begin_change(port, Some(topic)).await.destinations.status.clone();
+        let is_connected =
+            async || matches!(&status.get().sources[..], [source] if source.state == SourceState::Connected);
+        eventually("a connection", is_connected).await;
+        if !is_alias {
+            assert!(!site.publish("old/1", "late"), "the old broker still has a session");
+            site.broker = other;
+        }
+        assert_eq!(site.payloads_until("old/1", "c").await, ["a", "b", "c"], "{topic} {is_alias}");
     }
 }
