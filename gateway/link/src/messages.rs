@@ -123,6 +123,7 @@ impl Call {
     /// Returns whether the call or its reply carries the content of a private stream.
     pub fn is_private(&self) -> bool {
         self.method.contains("Private")
+            || (self.method == "pervade_getThings" && self.params.get().contains("privateStream"))
     }
 }
 

@@ -5,7 +5,7 @@ use super::{
     assignments::{load_devices, store_devices},
 };
 use crate::{GatewayError, chain::Chain};
-use pervade_bindings::{InboundMessage, Presence, is_sparkplug_data, limits::ATTEMPT_TIMEOUT};
+use pervade_bindings::{InboundMessage, Presence, is_sparkplug_data, limits::ATTEMPT_TIMEOUT, percent_decoded};
 use pervade_contracts::{IThings, fleet};
 use pervade_journal::Journal;
 use pervade_rpc_types::ThingPage;
@@ -25,15 +25,18 @@ pub(super) fn note_device(devices: &mut BTreeSet<String>, message: &InboundMessa
     is_new && devices.len() < DEVICES_MAX && devices.insert(message.topic.clone())
 }
 
-/// Gives a new journal the devices of a public fleet that have reported to other gateways. `topic` is the fleet's topic
+/// Gives a new journal the devices of a fleet that have reported to other gateways. `topic` is the fleet's topic
 /// or URL. The subscription waits for this, so its time is limited.
 pub(super) async fn recall_devices(feed: &Feed, topic: &str, journal: &Journal, chain: &Chain) {
     let Some(topic) = topic.find("spBv1.0/").and_then(|start| topic.get(start..)) else { return };
-    if !feed.is_fleet || feed.private.is_some() || load_devices(feed, journal).await.is_some() {
+    if !feed.is_fleet || load_devices(feed, journal).await.is_some() {
         return;
     }
     let mut devices = BTreeSet::new();
-    let listed = timeout(ATTEMPT_TIMEOUT, list_devices(feed, topic, chain, &mut devices)).await;
+    let listed = match feed.private {
+        Some(_) => timeout(ATTEMPT_TIMEOUT, list_private_devices(feed, topic, chain, &mut devices)).await,
+        None => timeout(ATTEMPT_TIMEOUT, list_devices(feed, topic, chain, &mut devices)).await,
+    };
     if !matches!(listed, Ok(Ok(()))) {
         tracing::warn!(fleet = %feed.source, devices = devices.len(), "failed to list all Sparkplug devices");
     }
@@ -43,7 +46,7 @@ pub(super) async fn recall_devices(feed: &Feed, topic: &str, journal: &Journal, 
     }
 }
 
-/// Adds the topics of the fleet's devices that have had a reading.
+/// Adds the topics of a public fleet's devices that have had a reading.
 async fn list_devices(
     feed: &Feed,
     topic: &str,
@@ -60,14 +63,7 @@ async fn list_devices(
         let reported = page.things.iter().filter(|it| it.fleet == Some(feed.source) && it.latest.is_some());
         let call = IThings::instancesOfCall { things: reported.map(|it| it.thing).collect() };
         for instance in chain.view(&call).await? {
-            let mut own = topic.to_owned();
-            for (name, value) in names.iter().zip(&instance.values) {
-                own = own.replace(&format!("{{{{{name}}}}}"), value);
-            }
-            // A retired device has no values, and a wildcard stands for names that the chain does not have.
-            if is_sparkplug_data(&own) && !own.contains(['{', '+']) && devices.len() < DEVICES_MAX {
-                devices.insert(own);
-            }
+            add_device(devices, topic, names.iter().copied().zip(instance.values));
         }
         cursor = page.next;
         if cursor.is_none() {
@@ -76,10 +72,75 @@ async fn list_devices(
     }
 }
 
+/// Adds the topics of the devices of which the node holds messages.
+async fn list_private_devices(
+    feed: &Feed,
+    topic: &str,
+    chain: &Chain,
+    devices: &mut BTreeSet<String>,
+) -> Result<(), GatewayError> {
+    let mut cursor = None;
+    loop {
+        let filter = json!([{ "privateStream": feed.source, "cursor": cursor }]);
+        let page: ThingPage = chain.rpc("pervade_getThings", filter).await?;
+        for device in &page.things {
+            add_device(devices, topic, values_in(&feed.id, &device.id).unwrap_or_default());
+        }
+        cursor = page.next;
+        if cursor.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// Returns the placeholder values in the ID of a private fleet's device. They are unambiguous, because each has passed
+/// [`pervade_private_store::check_separators`].
+fn values_in<'a>(mut fleet_id: &'a str, mut id: &str) -> Option<Vec<(&'a str, String)>> {
+    let mut values = Vec::new();
+    while let Some((before, name, after)) = fleet::split_placeholder(fleet_id) {
+        id = id.strip_prefix(before)?;
+        let length = match fleet::split_placeholder(after) {
+            Some((separator, ..)) => id.find(separator)?,
+            None => id.strip_suffix(after)?.len(),
+        };
+        let (value, rest) = id.split_at_checked(length)?;
+        values.push((name, String::from_utf8(percent_decoded(value)).ok()?));
+        id = rest;
+        fleet_id = after;
+    }
+    Some(values)
+}
+
+/// Adds the topic of the device with these placeholder values.
+fn add_device<'a>(devices: &mut BTreeSet<String>, topic: &str, values: impl IntoIterator<Item = (&'a str, String)>) {
+    let mut own = topic.to_owned();
+    for (name, value) in values {
+        own = own.replace(&format!("{{{{{name}}}}}"), &value);
+    }
+    // A retired device has no values, and a wildcard stands for names that the node does not have.
+    if is_sparkplug_data(&own) && !own.contains(['{', '+']) && devices.len() < DEVICES_MAX {
+        devices.insert(own);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use pervade_bindings::AckWindow;
+
+    #[test]
+    fn id_of_a_private_device_gives_its_topic() {
+        for (fleet_id, id, expected) in [
+            ("urn:{{N}}:{{D}}", "urn:line%201:mill:2", Some("spBv1.0/g/DDATA/line 1/mill:2")),
+            ("urn:{{D}}--{{N}}.x", "urn:a-b--c.x.x", Some("spBv1.0/g/DDATA/c.x/a-b")),
+            ("urn:{{D}}", "urn:mill", None),
+            ("urn:{{N}}:{{D}}", "other:a:b", None),
+        ] {
+            let mut devices = BTreeSet::new();
+            add_device(&mut devices, "spBv1.0/g/DDATA/{{N}}/{{D}}", values_in(fleet_id, id).unwrap_or_default());
+            assert_eq!(devices.first().map(String::as_str), expected, "{id}");
+        }
+    }
 
     #[tokio::test]
     async fn journal_keeps_the_sparkplug_devices_that_are_online() {

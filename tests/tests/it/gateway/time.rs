@@ -1,7 +1,7 @@
 //! Follows wrong clocks, subjects and last wills from Mosquitto to contracts and the command line.
 use alloy_primitives::{Address, B256, I256, U256, keccak256, utils::parse_ether};
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{IThings, fleet::instance_name};
+use pervade_contracts::{IPrivateStreams, IThings, fleet::instance_name};
 use pervade_testkit::Process;
 use pervade_tests::gateway::{BrokerProtocol, CliTestbed, now_ms, printed_id, wait_until};
 use serde_json::{Value, json};
@@ -250,4 +250,35 @@ async fn long_death_of_an_edge_node_covers_devices_that_a_new_journal_has_not_se
     wait_until("the death", async || is_offline(dying).await).await?;
     assert!(!is_offline(living).await?);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_death_of_an_edge_node_covers_private_devices_that_a_new_journal_has_not_seen() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "[batch]\ndelay_ms = 200").await?;
+    let added = testbed.run(
+        "fleet add urn:x:{{NODE}}:{{DEVICE}} --private --mqtt BROKER/spBv1.0/g/DDATA/{{NODE}}/{{DEVICE}} \
+         --mapping models/climate/sparkplug-climate.mapping.json",
+    )?;
+    let stream = printed_id(&added, "fleet")?;
+    let committed = async |testbed: &CliTestbed| -> eyre::Result<u32> {
+        let client = testbed.client().await?;
+        let record = client.view(THINGS_ADDRESS, &IPrivateStreams::privateStreamOfCall { stream }).await?;
+        let mut messages = 0;
+        for batch in 1..=record.batches {
+            messages += client.view(THINGS_ADDRESS, &IPrivateStreams::batchOfCall { stream, batch }).await?.count;
+        }
+        Ok(messages)
+    };
+    testbed.publish("spBv1.0/g/DBIRTH/a/mill", b"\x12\x11\x0a\x0bTemperature\x20\x03\x50\x15").await?;
+    wait_until("the birth", async || {
+        let page = testbed.node.rpc.call("pervade_getThings", json!([{ "privateStream": stream }])).await?;
+        Ok(page["things"][0]["id"] == "urn:x:a:mill")
+    })
+    .await?;
+    assert_eq!(committed(&testbed).await?, 1);
+
+    testbed.restart_after(|| Ok(fs::remove_dir_all(dir.path().join("node/gateway"))?)).await?;
+    testbed.publish("spBv1.0/g/NDEATH/a", "").await?;
+    wait_until("the death", async || Ok(committed(&testbed).await? == 2)).await
 }
