@@ -71,7 +71,7 @@ const SHORT_UNITS: [(&str, &str); 9] = [
 const CENTS: [&str; 6] = ["ct", "c", "cent", "cents", "p", "¢"];
 
 /// Splits a name at everything that is not part of a word or unit.
-fn words(name: &str) -> Vec<String> {
+pub(super) fn words(name: &str) -> Vec<String> {
     let parts = name.split(|it: char| !it.is_alphanumeric() && !"°℃℉¢.".contains(it));
     parts.map(|word| word.trim_matches('.').to_lowercase()).filter(|word| !word.is_empty()).collect()
 }
@@ -192,7 +192,7 @@ fn words_with_units(name: &str) -> Vec<String> {
 }
 
 /// Returns the UCUM unit in a name such as `Energy (Wh)`, `energy_wh` or `Price (ct/kWh)`.
-fn stated_unit(name: &str) -> Option<String> {
+pub(super) fn stated_unit(name: &str) -> Option<String> {
     let find = |units: &[(&str, &'static str)], word: &str| units.iter().find(|it| it.0 == word).map(|it| it.1);
     let words = words_with_units(name);
     let Some((at, unit)) = words.iter().enumerate().rev().find_map(|(at, word)| Some((at, find(UNITS, word)?))) else {

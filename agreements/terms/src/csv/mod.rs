@@ -8,8 +8,10 @@
 //!
 //! The time is in the column with that name, or else in the first. Each other column is one source, and an empty cell
 //! is no reading. The rows count as the messages of a device without sequence numbers, so only their times show gaps.
+mod doubts;
 mod header;
 
+use doubts::StrayUnits;
 use header::StatedZone;
 use jiff::tz::TimeZone;
 use pervade_files::{Row, TableError, check_first_time, parse_time_ms};
@@ -35,6 +37,8 @@ pub struct Column {
     pub decimals: i32,
     /// Whether the decimal places are only assumed, so that further digits are an error.
     pub is_assumed: bool,
+    /// Whether the source is a counter, which only rises.
+    pub is_counter: bool,
 }
 
 /// The readings in a CSV file.
@@ -56,13 +60,22 @@ impl Table {
         let mut sources = vec![Segment::default(); columns.len()];
         let mut kinds = vec![None; columns.len()];
 
+        let first_line = header.as_ref().unwrap_or(&table.first).line;
+        let mut stray_units = StrayUnits::new(&layout.names, columns);
+        for title in table.rows_above().iter().filter(|row| row.line < first_line) {
+            stray_units.check_title(title)?;
+        }
+
         for (index, row) in first.map(Ok).into_iter().chain(table.rows_below()).enumerate() {
             let row = row?.fit(layout.width)?;
             let time = &row.cells[layout.time];
             if index == 0 {
                 check_first_time(time).map_err(|problem| row.fault(problem))?;
             }
-            let time_ms = parse_time_ms(time, layout.zone.as_ref()).map_err(|problem| row.fault(problem))?;
+            let time_ms = layout.time_ms(time).map_err(|problem| row.fault(problem))?;
+            for &position in &layout.ignored {
+                stray_units.check_cell(&row, &row.cells[position])?;
+            }
 
             for (source, &position) in layout.positions.iter().enumerate() {
                 let Column { kind, decimals, is_assumed, .. } = columns[source];
@@ -102,6 +115,10 @@ impl Table {
                 sources[source].messages.push(Message { time_ms, samples, ..Message::default() });
             }
         }
+
+        for ((name, source), _) in layout.names.iter().zip(&sources).zip(columns).filter(|(_, it)| it.is_counter) {
+            doubts::check_counter(name, source).map_err(|problem| TableError { line: first_line, problem })?;
+        }
         Ok(Self { sources })
     }
 
@@ -124,8 +141,13 @@ struct Layout {
     time: usize,
     /// The zone of times without an offset.
     zone: Option<TimeZone>,
-    /// The column of each source.
+    /// Whether the name of the time's column has a zone other than UTC.
+    has_unclear_zone: bool,
+    /// The column of each source, and its name.
     positions: Vec<usize>,
+    names: Vec<String>,
+    /// The columns that are neither the time nor a source.
+    ignored: Vec<usize>,
     /// The columns of the latitude and the longitude, if a position has two. The first counts as its source's column.
     coordinates: Option<[usize; 2]>,
     /// The conversion to each source's unit.
@@ -136,9 +158,17 @@ impl Layout {
     fn new(header: Option<&Row>, columns: &[Column], zone: Option<&TimeZone>) -> Result<Self, TableError> {
         let Some(header) = header else {
             let width = columns.len() + 1;
-            let conversions = columns.iter().map(|_| None).collect();
-            let positions = (1..width).collect();
-            return Ok(Self { width, time: 0, zone: zone.cloned(), positions, coordinates: None, conversions });
+            return Ok(Self {
+                width,
+                time: 0,
+                zone: zone.cloned(),
+                has_unclear_zone: false,
+                positions: (1..width).collect(),
+                names: (2..=width).map(|number| number.to_string()).collect(),
+                ignored: Vec::new(),
+                coordinates: None,
+                conversions: columns.iter().map(|_| None).collect(),
+            });
         };
 
         let time = match header::time_columns(header)[..] {
@@ -146,7 +176,9 @@ impl Layout {
             [only] => only,
             _ => return Err(header.fault("several columns have a date or time; join them as 2026-10-01T08:00:00Z")),
         };
-        let zone = match header::stated_zone(&header.cells[time]) {
+        let stated_zone = header::stated_zone(&header.cells[time]);
+        let has_unclear_zone = matches!(stated_zone, StatedZone::Other);
+        let zone = match stated_zone {
             StatedZone::None => zone.cloned(),
             StatedZone::Utc => Some(TimeZone::UTC),
             StatedZone::Other => None,
@@ -166,7 +198,25 @@ impl Layout {
         let positions = header::positions(&header, &taken, columns)?;
         let conversions = positions.iter().zip(columns).map(|(at, it)| header::conversion(&header.cells[*at], it));
         let conversions = conversions.collect::<Result<_, _>>().map_err(|problem| header.fault(problem))?;
-        Ok(Self { width, time, zone, positions, coordinates, conversions })
+        let names = positions.iter().map(|at| header.cells[*at].clone()).collect();
+        let ignored = (0..width).filter(|at| !taken.contains(at) && !positions.contains(at)).collect();
+        Ok(Self { width, time, zone, has_unclear_zone, positions, names, ignored, coordinates, conversions })
+    }
+
+    /// Parses a time. If it only lacks a zone, the error says how to give one to the whole column.
+    fn time_ms(&self, cell: &str) -> Result<u64, String> {
+        parse_time_ms(cell, self.zone.as_ref()).map_err(|problem| {
+            if self.zone.is_some() || parse_time_ms(cell, Some(&TimeZone::UTC)).is_err() {
+                problem
+            } else if self.has_unclear_zone {
+                format!(
+                    "{problem}. The zone in the column's name may or may not follow daylight saving time; name the \
+                     column `time` to use the offer's timeZone, or `time (UTC)`"
+                )
+            } else {
+                format!("{problem}, or set timeZone in the offer")
+            }
+        })
     }
 }
 

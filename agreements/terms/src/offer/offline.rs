@@ -187,9 +187,15 @@ fn columns(file: &OfferFile, schema: &Schema) -> Vec<Column> {
             decimals: -i32::from(property.exponent),
             // Two decimal places suit a price per MWh, but not one per kWh or per cubic meter.
             is_assumed: (schema.kind.is_none() || is_price) && source.decimals.is_none(),
+            is_counter: is_metered && registers.get(index).is_some_and(only_rises),
         });
     }
     columns
+}
+
+/// Returns whether a register's readings are a lifetime total, and neither sessions nor a total that restarts.
+fn only_rises(register: &Value) -> bool {
+    register["isSessions"] != true && register["restarts"].is_null()
 }
 
 /// Returns the property that a column stands for. A template's counters are in the billed unit, by default.

@@ -8,7 +8,8 @@ use pervade_terms::{
 };
 use serde_json::{Value, json};
 
-const COLUMN: Column = Column { names: Vec::new(), unit: String::new(), kind: None, decimals: 2, is_assumed: false };
+const COLUMN: Column =
+    Column { names: Vec::new(), unit: String::new(), kind: None, decimals: 2, is_assumed: false, is_counter: false };
 
 #[test]
 fn each_column_is_a_source() {
@@ -37,6 +38,8 @@ fn a_fault_names_its_line() {
         ("time,t\n60,7\n120,N/A", 3, "column 2 has \"N/A\", but needs a number"),
         ("time,t\n60,N/A\n120,7", 3, "needs a text"),
         ("2026-10-01T08:00:00,7", 1, "is not a time"),
+        ("2026-10-01T08:00:00,7", 1, "set timeZone"),
+        ("Time (UTC+1),t\n2026-10-01 08:00,7", 2, "daylight saving time"),
         ("time,t\n1790805600000,7", 2, "is not a time"),
     ] {
         let error = Table::parse(file, &[COLUMN], None).unwrap_err();
@@ -113,6 +116,55 @@ fn a_value_is_converted_from_the_unit_in_the_header() {
         let series = table.series(Window { start: 0, end: 120, margin: 0 }, Rules::LATEST);
         assert_eq!(series[0].readings[0].value, hundredths, "{name}");
     }
+}
+
+#[test]
+fn a_unit_outside_the_name_of_its_column_is_not_ignored() {
+    let parse = |file: &str, name: &str, unit: &str| {
+        let column = Column { names: vec![name.to_owned()], unit: unit.to_owned(), ..COLUMN };
+        Table::parse(file, &[column], None).map(drop).map_err(|error| error.line)
+    };
+    for (file, expected) in [
+        ("time,Temperature,Unit\n60,5,°C\n120,41,°F", Err(3)),
+        ("time,Unit,Temperature\n60,F,41", Err(2)),
+        ("time,Temperature,Unit\n60,5,°C", Ok(())),
+        ("time,Temperature (°F),Unit\n60,41,°F", Ok(())),
+        ("time,Temperature,Battery\n60,5,%", Ok(())),
+    ] {
+        assert_eq!(parse(file, "temperature", "Cel"), expected, "{file}");
+    }
+    for (file, expected) in [
+        ("Meter 7;\nUnit;Wh\nTime;Energy\n60;1200", Err(2)),
+        ("All values in MWh\nTime;Energy\n60;1", Err(1)),
+        ("Unit;kWh\nTime;Energy\n60;1", Ok(())),
+        ("Connection;43 kW\nTime;Energy\n60;1", Ok(())),
+        ("Unit;Wh\nTime;Energy (Wh)\n60;1200", Ok(())),
+    ] {
+        assert_eq!(parse(file, "energy", "kW.h"), expected, "{file}");
+    }
+}
+
+#[test]
+fn the_amounts_of_intervals_are_not_billed_as_a_counter() {
+    let registers = json!([{"counter": {"maxPerHour": "43"}, "prices": [{"value": "0.50"}]}]);
+    let bill = |name: &str, values: [u8; 9]| {
+        let rows: String =
+            values.iter().zip(0..).map(|(it, at)| format!("{},{it}\n", 1_803_859_200 + at * 900)).collect();
+        due(&registers, 1, &format!("time,{name}\n{rows}"))
+    };
+    for (name, values) in [("Energy", [2, 1, 3, 2, 2, 4, 1, 2, 1]), ("Energy consumption (kWh)", [1; 9])] {
+        assert!(bill(name, values).unwrap_err().contains("the amount of each interval"), "{name}");
+    }
+    // 8 kWh at 0.50, and an idle meter.
+    assert_eq!(bill("Energy consumption (kWh)", [1, 2, 3, 4, 5, 6, 7, 8, 9]).as_deref(), Ok("4.00"));
+    assert_eq!(bill("Total consumption (kWh)", [1; 9]).as_deref(), Ok("0.00"));
+    assert!(bill("Energy", [5, 6, 7, 8, 0, 1, 2, 3, 4]).is_ok());
+
+    let mut sessions = registers.clone();
+    sessions[0]["isSessions"] = json!(true);
+    let rows: String = (0..8).map(|at| format!("{},{}\n", 1_803_859_260 + at * 900, 2 - at % 2)).collect();
+    // Four sessions of 2 kWh and four of 1 kWh.
+    assert_eq!(due(&sessions, 1, &format!("time,Consumption\n{rows}")).as_deref(), Ok("6.00"));
 }
 
 #[test]
