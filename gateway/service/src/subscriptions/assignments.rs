@@ -181,6 +181,9 @@ impl Assignments {
                     transaction.set_sessions(*id, sessions, own, now_ms)?;
                 }
                 for (id, thing) in &rows {
+                    if thing.is_none() {
+                        super::brokers::forget(transaction, *id)?;
+                    }
                     let name = id.concat_const(B256::ZERO);
                     // Delete the definitions of the mappings that the thing no longer uses.
                     let public = transaction.rows(MAPPINGS, id.as_slice(), None, usize::MAX)?;

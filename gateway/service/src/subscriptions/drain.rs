@@ -4,15 +4,17 @@
 //! one connects meanwhile, unless it needs the same client ID or queue.
 //!
 //! A broker can have several names, so a session of the same name at another address may be the same one. Its drain is
-//! in doubt until the next subscription has connected, and starts only if that has found no session.
-use super::task::SubscriptionTask;
+//! in doubt until the next subscription has connected, and starts only if that has reached [another broker](super::brokers).
+use super::{Feed, brokers::Move, task::SubscriptionTask};
 use pervade_bindings::BrokerSession;
-use pervade_journal::FeedId;
+use pervade_journal::{FeedId, Journal};
 use tokio::{sync::watch, task::AbortHandle};
 
 /// The task that drains one session. Dropping this stops it.
 pub(super) struct Drain {
     feed: FeedId,
+    /// The [`Feed::address`] of the stopped subscription.
+    address: u64,
     session: BrokerSession,
     /// A channel whose sender the task holds until it ends.
     running: watch::Receiver<()>,
@@ -25,6 +27,7 @@ impl Drain {
     /// Starts to drain the session of a subscription that has been stopped.
     pub(super) fn start(task: SubscriptionTask, session: BrokerSession, is_in_doubt: bool) -> Self {
         let feed = task.feed.key;
+        let address = task.feed.address();
         let (token, running) = watch::channel(());
         let (is_needed, mut decision) = watch::channel((!is_in_doubt).then_some(true));
         let task = tokio::spawn(async move {
@@ -34,7 +37,7 @@ impl Drain {
                 Box::pin(task.drain()).await;
             }
         });
-        Self { feed, session, running, is_needed, task: task.abort_handle() }
+        Self { feed, address, session, running, is_needed, task: task.abort_handle() }
     }
 
     /// Prepares for a further description, in which the subscription `feed` uses the session `next`. Returns `false` if
@@ -68,8 +71,8 @@ impl Drop for Drain {
 #[derive(Default)]
 pub(super) struct Predecessors {
     running: Vec<watch::Receiver<()>>,
-    /// The decisions for which the drains in doubt wait.
-    in_doubt: Vec<watch::Sender<Option<bool>>>,
+    /// The address of each drain in doubt, and the decision for which it waits.
+    in_doubt: Vec<(u64, watch::Sender<Option<bool>>)>,
     /// Whether the subscription must not even connect before they have ended.
     pub(super) has_same_session: bool,
 }
@@ -80,7 +83,10 @@ impl Predecessors {
         let own = || drains.iter().filter(|drain| drain.feed == feed && drain.is_running());
         Self {
             running: own().map(|drain| drain.running.clone()).collect(),
-            in_doubt: own().filter(|drain| drain.is_in_doubt()).map(|drain| drain.is_needed.clone()).collect(),
+            in_doubt: own()
+                .filter(|drain| drain.is_in_doubt())
+                .map(|drain| (drain.address, drain.is_needed.clone()))
+                .collect(),
             has_same_session: session
                 .is_some_and(|session| own().any(|drain| !drain.is_in_doubt() && drain.session.excludes(session))),
         }
@@ -91,10 +97,13 @@ impl Predecessors {
         !self.in_doubt.is_empty()
     }
 
-    /// Starts the drains in doubt if the subscription has found no session at its broker, and ends them otherwise.
-    pub(super) fn decide(&mut self, has_started_anew: bool) {
-        for is_needed in self.in_doubt.drain(..) {
-            is_needed.send_replace(Some(has_started_anew));
+    /// Starts the drains in doubt whose broker the subscription `feed` has left, and ends the others.
+    pub(super) async fn decide(&mut self, feed: &Feed, journal: &Journal, has_started_anew: bool) {
+        for (from, is_needed) in std::mem::take(&mut self.in_doubt) {
+            let moved = Move { thing: feed.source, from, to: feed.address() };
+            let noted = journal.transact(move |transaction| moved.note(transaction, has_started_anew)).await;
+            // The journal reports its own failures.
+            is_needed.send_replace(Some(noted.unwrap_or(has_started_anew)));
         }
     }
 

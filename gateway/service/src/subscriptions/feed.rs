@@ -67,6 +67,11 @@ pub(crate) struct Feed {
 }
 
 impl Feed {
+    /// Returns a hash of the subscription's URLs.
+    pub(super) fn address(&self) -> u64 {
+        self.sessions.iter().fold(0, |hash, session| hash ^ session)
+    }
+
     /// Returns whether the source has several gateways, of which one suffices.
     pub(crate) fn has_standby(&self) -> bool {
         self.has_peers.load(Ordering::Relaxed) && !self.needs_quorum.load(Ordering::Relaxed)

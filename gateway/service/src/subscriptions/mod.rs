@@ -1,5 +1,6 @@
 //! Maintains subscriptions to the events and properties of all things that name this gateway.
 mod assignments;
+mod brokers;
 mod drain;
 mod feed;
 mod mapping;

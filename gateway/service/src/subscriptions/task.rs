@@ -132,7 +132,7 @@ impl SubscriptionTask {
 
     /// Waits until the predecessors have ended. If any is in doubt, `messages` must have reached its broker.
     async fn follow(&self, predecessors: &mut Predecessors, messages: &Subscription, intake: &mut Intake) {
-        predecessors.decide(messages.has_started_anew());
+        predecessors.decide(&self.feed, &self.to.journal, messages.has_started_anew()).await;
         let has_waited = tokio::select! {
             biased;
             has_waited = predecessors.wait() => has_waited,

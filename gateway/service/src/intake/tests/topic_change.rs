@@ -300,3 +300,51 @@ async fn long_messages_that_wait_at_the_old_broker_are_published_first() {
         assert_eq!(site.payloads_until("old/1", "c").await, ["a", "b", "c"], "{topic} {is_alias}");
     }
 }
+
+#[tokio::test]
+async fn long_restart_during_a_move_leaves_nothing_at_the_old_broker() {
+    // The control has lost what the journal knows of the brokers.
+    for (remembers, expected) in [(true, &["a", "b", "c"][..]), (false, &["c"])] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let old_port = listener.local_addr().unwrap().port();
+        let new = start_broker();
+        let mut site = Site { other_ports: vec![old_port, new.port], ..Site::new(false) };
+        let (gate, is_open) = tokio::sync::watch::channel(true);
+        let broker_port = site.broker.port;
+        // While the gate is closed, the old broker's address accepts connections and never answers them.
+        tokio::spawn(async move {
+            let mut unanswered = Vec::new();
+            while let Ok((mut client, _)) = listener.accept().await {
+                if *is_open.borrow() {
+                    let mut broker = TcpStream::connect(("127.0.0.1", broker_port)).await.unwrap();
+                    tokio::spawn(async move { copy_bidirectional(&mut client, &mut broker).await });
+                } else {
+                    unanswered.push(client);
+                }
+            }
+        });
+        let status = site.begin_change(old_port, Some("door")).await.destinations.status.clone();
+        let is_connected = |status: &StatusBoard| matches!(&status.get().sources[..], [source] if source.state == SourceState::Connected);
+        eventually("the first connection", async || is_connected(&status)).await;
+        site.gateway.as_mut().unwrap().0.save_assignments().await.unwrap();
+        site.stop_gateway().await;
+        gate.send_replace(false);
+        assert!(site.publish("door", "a") && site.publish("door", "b"));
+
+        site.begin_change(new.port, Some("door")).await.save_assignments().await.unwrap();
+        let table = pervade_journal::Table("brokers");
+        let journal = site.journal.clone();
+        let rows = || journal.transact(move |transaction| transaction.rows(table, &[], None, usize::MAX));
+        eventually("the new broker", async || !rows().await.unwrap().is_empty()).await;
+        site.stop_gateway().await;
+        for row in rows().await.unwrap().into_iter().filter(|_| !remembers) {
+            journal.transact(move |transaction| transaction.delete(table, &row.key)).await.unwrap();
+        }
+
+        gate.send_replace(true);
+        let status = site.begin_change(new.port, Some("door")).await.destinations.status.clone();
+        eventually("the end of the move", async || is_connected(&status)).await;
+        site.broker = new;
+        assert_eq!(site.payloads_until("door", "c").await, expected);
+    }
+}
