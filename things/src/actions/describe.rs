@@ -113,6 +113,7 @@ pub(super) fn check(
     }
     let gateways = gateways::choose(plan, &request.gateways, known);
     wildcards::check(plan, request, &draft, &result)?;
+    wildcards::check_edge_nodes(plan, &request.id, &draft, earlier.as_ref());
     identity::check(plan, request, &draft);
     series::check(plan, &result, earlier.as_ref())?;
 

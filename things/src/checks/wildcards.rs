@@ -1,7 +1,7 @@
 //! Stops a topic with wildcards from merging the readings of several devices.
 use crate::{
     chain::Result,
-    description::{MESSAGE_KINDS, entries, is_fleet, mappings_of},
+    description::{MESSAGE_KINDS, entries, is_fleet, mappings_of, sources},
     plan::Plan,
 };
 use pervade_bindings::DEVICE_FIELD_TERM;
@@ -42,6 +42,32 @@ pub(crate) fn check(plan: &mut Plan<'_>, request: &ThingDescribing, draft: &Valu
     Ok(())
 }
 
+/// Refuses a new Sparkplug topic of a fleet that has `+` for the group or the edge node. The death of an edge node names
+/// no devices, and only their IDs can tell a new gateway which edge node they belong to.
+pub(crate) fn check_edge_nodes(plan: &mut Plan<'_>, id: &str, draft: &Value, earlier: Option<&Value>) {
+    let known = earlier.map(without_edge_node).unwrap_or_default();
+    if let Some(topic) = without_edge_node(draft).into_iter().find(|topic| is_fleet(id) && !known.contains(topic)) {
+        let message = sentence!(
+            "With {}, devices could stay online after their edge node has died. Replace each + for the group or the edge \
+             node with its name, or with a placeholder that is also in the fleet's ID.",
+            Part::text(topic)
+        );
+        plan.refuse("sparkplug-wildcard", message);
+    }
+}
+
+/// Returns the Sparkplug topics of a description that have `+` for the group or the edge node.
+fn without_edge_node(description: &Value) -> Vec<&str> {
+    let topics = sources(description).filter_map(|(_, affordance)| wildcard_topic(affordance));
+    topics.filter(|topic| hides_edge_node(topic)).collect()
+}
+
+/// Returns whether a topic or URL is `spBv1.0/GROUP/KIND/NODE…` with `+` for `GROUP` or `NODE`.
+fn hides_edge_node(topic: &str) -> bool {
+    let levels = topic.split('/').skip_while(|level| *level != "spBv1.0");
+    levels.skip(1).step_by(2).take(2).any(|level| level == "+")
+}
+
 fn wildcard_topic(affordance: &Value) -> Option<&str> {
     let forms = affordance["forms"].as_array()?;
     let mut topics = forms.iter().filter_map(|form| form.get("mqv:filter").unwrap_or(&form["href"]).as_str());
@@ -52,4 +78,24 @@ fn wildcard_topic(affordance: &Value) -> Option<&str> {
 fn names_device(topic: &str, id: &str) -> bool {
     let name = id.rsplit([':', '/']).find(|part| !part.is_empty()).unwrap_or(id);
     is_fleet(id) || topic.split('/').any(|level| level.eq_ignore_ascii_case(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_a_wildcard_for_the_group_or_the_edge_node_hides_the_edge_node() {
+        for (topic, is_hidden) in [
+            ("spBv1.0/plant/DDATA/+/{{DEVICE}}", true),
+            ("mqtt://broker/spBv1.0/+/DDATA/{{NODE}}/{{DEVICE}}", true),
+            ("spBv1.0/plant/DDATA/{{NODE}}/{{DEVICE}}", false),
+            ("spBv1.0/plant/DDATA/{{NODE}}/+", false),
+            ("plant/+/DDATA/+/{{DEVICE}}", false),
+        ] {
+            let description = json!({"events": {"data": {"forms": [{"href": "mqtt://broker", "mqv:filter": topic}]}}});
+            assert_eq!(without_edge_node(&description) == [topic], is_hidden, "{topic}");
+        }
+    }
 }

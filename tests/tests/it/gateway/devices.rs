@@ -125,11 +125,15 @@ async fn long_sparkplug_aliases_resolve_from_birth_and_node_death_marks_device_o
     let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
     let mut edge_node = mosquitto("mosquitto_sub", &testbed, "spBv1.0/plant/NCMD/line-1");
     let mut edge_node = edge_node.args(["-C", "1", "-W", "90"]).stdout(std::process::Stdio::null()).spawn()?;
-    let output = testbed.run(
-        "fleet add urn:example:{{DEVICE}} --mqtt BROKER/spBv1.0/plant/DDATA/+/{{DEVICE}} --admit 9 \
-         --mapping models/climate/sparkplug-climate.mapping.json",
-    )?;
-    let thing = instance_name(printed_id(&output, "fleet")?, "urn:example:freezer");
+    let add = |id: &str, node: &str| {
+        testbed.run(&format!(
+            "fleet add urn:example:{id} --mqtt BROKER/spBv1.0/plant/DDATA/{node}/{{{{DEVICE}}}} --admit 9 \
+             --mapping models/climate/sparkplug-climate.mapping.json"
+        ))
+    };
+    assert!(add("{{DEVICE}}", "+").is_err_and(|error| format!("{error:?}").contains("edge node")));
+    let output = add("{{NODE}}:{{DEVICE}}", "{{NODE}}")?;
+    let thing = instance_name(printed_id(&output, "fleet")?, "urn:example:line-1:freezer");
     let topic = |name: &str| format!("spBv1.0/plant/{name}");
     wait_until("a rebirth request", async || {
         testbed.publish(&topic("DDATA/line-1/freezer"), &data[..]).await?;
