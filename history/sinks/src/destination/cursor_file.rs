@@ -4,6 +4,8 @@
 //! {"version":1,"genesisHash":"0x…","next":"000000000012-000000-0000000-00000 #11:0x…","crc32c":"…"}
 //! ```
 //!
+//! Once the sink has run with `--private`, the file also has `"hasPrivate":true`, so that erasures go on without that flag.
+//!
 //! A second file, with the added extension `.omitted`, has the ID of each event that the target has refused, one per line.
 use super::other_chain;
 use crate::{Batch, Cursor, EventId, SinkError};
@@ -25,6 +27,8 @@ struct Contents {
     version: u32,
     genesis_hash: B256,
     next: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_private: bool,
 }
 
 /// An open cursor file, which no other sink can use meanwhile.
@@ -33,6 +37,8 @@ pub(super) struct CursorFile {
     path: PathBuf,
     genesis_hash: B256,
     next: Option<Cursor>,
+    /// Whether the target may have private readings.
+    pub(super) has_private: bool,
     /// The first block with an omitted event, or `u64::MAX` if there is none.
     first_omitted: AtomicU64,
     _lock: File,
@@ -43,7 +49,8 @@ impl CursorFile {
         let lock_path = path.with_added_extension("lock");
         let lock = File::create(&lock_path).map_err(SinkError::file(&lock_path))?;
         lock.try_lock().map_err(|_| SinkError::file(path)("another sink is using this cursor"))?;
-        let next = read_cursor(path, genesis_hash)?;
+        let (next, has_private) = read(path, genesis_hash)?.unzip();
+        let has_private = has_private.unwrap_or_default();
         let omissions = omissions_of(path);
         let listed = match fs::read_to_string(&omissions) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
@@ -52,7 +59,12 @@ impl CursorFile {
         // The cursor has not passed an event whose line a crash has cut off.
         let blocks = listed.lines().filter_map(|line| line.parse::<EventId>().ok()).map(|id| id.block);
         let first_omitted = AtomicU64::new(blocks.min().unwrap_or(u64::MAX));
-        Ok(Self { path: path.to_owned(), genesis_hash, next, first_omitted, _lock: lock })
+        Ok(Self { path: path.to_owned(), genesis_hash, next, has_private, first_omitted, _lock: lock })
+    }
+
+    /// Notes whether this run of the sink delivers private readings.
+    pub(super) fn for_sink(self, is_private: bool) -> Self {
+        Self { has_private: self.has_private || is_private, ..self }
     }
 
     pub(super) fn next(&self) -> Option<Cursor> {
@@ -93,7 +105,12 @@ impl CursorFile {
 
     /// Replaces the position durably and atomically.
     pub(super) async fn save(&mut self, next: Cursor) -> Result<(), SinkError> {
-        let contents = Contents { version: VERSION, genesis_hash: self.genesis_hash, next: next.to_string() };
+        let contents = Contents {
+            version: VERSION,
+            genesis_hash: self.genesis_hash,
+            next: next.to_string(),
+            has_private: self.has_private,
+        };
         let path = self.path.clone();
         let written = tokio::task::spawn_blocking(move || write(&path, &contents)).await;
         written.unwrap_or_else(|error| Err(error.into())).map_err(SinkError::file(&self.path))?;
@@ -107,6 +124,11 @@ impl CursorFile {
 /// # Errors
 /// Returns an error if the file is unreadable or belongs to another chain.
 pub fn read_cursor(path: &Path, genesis_hash: B256) -> Result<Option<Cursor>, SinkError> {
+    Ok(read(path, genesis_hash)?.map(|(cursor, _)| cursor))
+}
+
+/// Returns the cursor, and whether the target may have private readings.
+fn read(path: &Path, genesis_hash: B256) -> Result<Option<(Cursor, bool)>, SinkError> {
     let damaged = |reason: String| unusable_cursor(path, &format!("the cursor is damaged: {reason}"));
     let contents = match checked_json::read::<Contents>(path) {
         Ok(Some(contents)) => contents,
@@ -122,7 +144,7 @@ pub fn read_cursor(path: &Path, genesis_hash: B256) -> Result<Option<Cursor>, Si
         let reason = other_chain(&contents.genesis_hash.to_string(), genesis_hash).detail;
         return Err(unusable_cursor(path, &reason));
     }
-    contents.next.parse().map(Some).map_err(damaged)
+    Ok(Some((contents.next.parse().map_err(damaged)?, contents.has_private)))
 }
 
 /// Returns the error for a cursor file from which a sink cannot continue.
@@ -187,6 +209,16 @@ mod tests {
         assert_eq!(file.first_omitted_block(), None);
         file.note_omission(EventId::start_of(12)).await.unwrap();
         assert_eq!(file.first_omitted_block(), Some(12));
+    }
+
+    #[tokio::test]
+    async fn remembers_that_the_target_has_had_private_readings() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || CursorFile::open(&directory.path().join("erp.cursor"), B256::ZERO).unwrap();
+        for (is_private, has_private) in [(false, false), (true, true), (false, true)] {
+            open().for_sink(is_private).save(EventId::start_of(12).into()).await.unwrap();
+            assert_eq!(open().has_private, has_private);
+        }
     }
 
     #[tokio::test]

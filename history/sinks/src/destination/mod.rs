@@ -31,9 +31,7 @@ pub(crate) trait Target: Send {
     fn batch_events_max(&self) -> Option<u64>;
 
     /// Returns whether the target is known to have private readings, whose erasures it needs whatever the settings are.
-    fn has_private_readings(&self) -> bool {
-        false
-    }
+    fn has_private_readings(&self) -> bool;
 
     /// Returns the first block with an event that the target has refused, and that the operator must look into.
     fn first_omitted_block(&self) -> Option<u64> {
@@ -105,7 +103,10 @@ impl Destination {
 
     /// Connects to the target. It reads secrets and certificates again, so correcting them needs no restart.
     pub(crate) async fn connect(&self, config: &SinkConfig, genesis_hash: B256) -> Result<Box<dyn Target>, SinkError> {
-        let cursor = || CursorFile::open(config.cursor.as_deref().unwrap_or(Path::new("")), genesis_hash);
+        let cursor = || {
+            let path = config.cursor.as_deref().unwrap_or(Path::new(""));
+            CursorFile::open(path, genesis_hash).map(|file| file.for_sink(config.private))
+        };
         let target: Box<dyn Target> = match self {
             Self::Postgres(address) => Box::new(within(CONNECT_TIME_MAX, address.connect(config, genesis_hash)).await?),
             Self::Kafka(address) => Box::new(within(CONNECT_TIME_MAX, address.connect(config, cursor()?)).await?),

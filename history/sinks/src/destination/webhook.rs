@@ -247,6 +247,10 @@ impl Target for WebhookTarget {
         self.cursor.next()
     }
 
+    fn has_private_readings(&self) -> bool {
+        self.cursor.has_private
+    }
+
     fn batch_events_max(&self) -> Option<u64> {
         Some(EVENTS_PER_SAVE as u64)
     }

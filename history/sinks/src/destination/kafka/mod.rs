@@ -195,6 +195,10 @@ impl Target for KafkaTarget {
         self.cursor.next()
     }
 
+    fn has_private_readings(&self) -> bool {
+        self.cursor.has_private
+    }
+
     fn batch_events_max(&self) -> Option<u64> {
         Some(BATCH_EVENTS_MAX)
     }
