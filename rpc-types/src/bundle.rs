@@ -172,6 +172,9 @@ pub struct ProvedMessage {
     pub mapping_id: B256,
     /// Whether the gateway may have delivered the message before.
     pub possible_duplicate: bool,
+    /// Whether the gateway has marked the message as part of a backlog.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub is_backlog: bool,
     /// The payload.
     pub payload: Bytes,
     /// Empty, or the rest of the device's signed envelope.

@@ -97,6 +97,8 @@ pub struct MessageRef<'a> {
     pub mapping: B256,
     /// Whether the gateway may have delivered the message before.
     pub possible_duplicate: bool,
+    /// Whether the message may have waited at its source, so that its time is only the arrival of a backlog.
+    pub is_backlog: bool,
     /// The payload.
     pub payload: &'a [u8],
     /// Empty, or the rest of the device's signed envelope.
@@ -152,7 +154,7 @@ pub fn leaf(salt: B256, message: MessageRef<'_>) -> B256 {
         salt.as_slice(),
         &message.time_ms.to_be_bytes(),
         message.mapping.as_slice(),
-        &[message.possible_duplicate.into()],
+        &[u8::from(message.possible_duplicate) | (u8::from(message.is_backlog) << 1)],
         &length(message.payload),
         message.payload,
         message.signature,

@@ -92,6 +92,7 @@ fn a_leaf_binds_the_boundary_between_payload_and_signature() {
         time_ms: 1,
         mapping: B256::ZERO,
         possible_duplicate: false,
+        is_backlog: false,
         payload,
         signature,
     };

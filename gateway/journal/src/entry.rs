@@ -70,6 +70,8 @@ pub struct JournaledMessage {
     pub is_retained: bool,
     /// Whether this gateway may have journaled the same message before.
     pub is_possible_duplicate: bool,
+    /// Whether a private message gets the mark of a backlog. A public one gets it from `earliest_ms`.
+    pub is_backlog: bool,
     /// Whether a message of another gateway with the same payload is bound to be the same measurement.
     pub is_unique: bool,
     /// Whether the source delivers a message to only one of the thing's gateways.
@@ -192,6 +194,7 @@ impl JournaledMessage {
                 earliest_ms: record.earliest_ms,
                 is_retained: record.is_retained,
                 is_possible_duplicate: record.is_possible_duplicate,
+                is_backlog: false,
                 is_unique: record.is_unique,
                 is_exclusive: record.is_exclusive,
             })

@@ -575,6 +575,7 @@ impl<'a> Transaction<'a> {
                     payload: entry.payload,
                     signature: entry.signature,
                     possible_duplicate: entry.is_possible_duplicate,
+                    is_backlog: entry.is_backlog,
                 };
                 messages.push(DeviceMessage { device_id: entry.device.unwrap_or_default().id, message });
             }

@@ -40,6 +40,11 @@ impl StatusBoard {
         status
     }
 
+    /// Returns the chain's protocol version, or zero until the gateway has reached a node.
+    pub(crate) fn protocol_version(&self) -> u16 {
+        self.status.lock().protocol_version
+    }
+
     /// Records whether the chain refuses the account's transactions, and logs a change.
     pub(crate) fn set_barred(&self, is_barred: bool) {
         gauge!("pervade_gateway_barred").set(u8::from(is_barred));

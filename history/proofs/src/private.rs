@@ -239,8 +239,10 @@ impl MessageReader<'_> {
         shown: &ProvedMessage,
         proved: &mut Completeness,
     ) -> Result<(), BundleError> {
-        let ProvedMessage { salt, time_ms, mapping_id: id, possible_duplicate, payload, signature } = shown.clone();
-        let message = Message { time_ms: time_ms.to(), mapping: id, possible_duplicate, payload, signature };
+        let ProvedMessage { salt, time_ms, mapping_id: id, possible_duplicate, is_backlog, payload, signature } =
+            shown.clone();
+        let message =
+            Message { time_ms: time_ms.to(), mapping: id, possible_duplicate, is_backlog, payload, signature };
         require(private::leaf(salt, (&message).into()) == leaf.hash, NOT_COMMITTED)?;
         proved.messages += 1;
 

@@ -17,6 +17,7 @@ const VERSION: u8 = 1;
 const POSSIBLE_DUPLICATE: u8 = 1;
 const NEW_MAPPING: u8 = 2;
 const SIGNED: u8 = 4;
+const BACKLOG: u8 = 8;
 
 /// A message as a gateway received it.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -27,6 +28,9 @@ pub struct Message {
     pub mapping: B256,
     /// Whether the source may have delivered the message before.
     pub possible_duplicate: bool,
+    /// Whether the message may have waited at its source for long. Release 0.4.0 rejects such a message, so gateways set
+    /// this only from protocol version 4 on.
+    pub is_backlog: bool,
     /// The payload.
     pub payload: Bytes,
     /// The rest of the device's signed envelope, or empty.
@@ -149,7 +153,8 @@ impl MessageCodec {
         out.push(
             (u8::from(message.possible_duplicate) * POSSIBLE_DUPLICATE)
                 | (u8::from(is_new_mapping) * NEW_MAPPING)
-                | (u8::from(is_signed) * SIGNED),
+                | (u8::from(is_signed) * SIGNED)
+                | (u8::from(message.is_backlog) * BACKLOG),
         );
         out.put_time(message.time_ms, self.time_ms);
         if is_new_mapping {
@@ -165,7 +170,7 @@ impl MessageCodec {
 
     pub fn read(&mut self, reader: &mut Reader<'_>) -> Result<Message, Invalid> {
         let flags = reader.byte("the flags of a message")?;
-        if flags & !(POSSIBLE_DUPLICATE | NEW_MAPPING | SIGNED) != 0 {
+        if flags & !(POSSIBLE_DUPLICATE | NEW_MAPPING | SIGNED | BACKLOG) != 0 {
             return Err(Invalid::Malformed("the flags of a message"));
         }
         self.time_ms = reader.time("the time of a message", self.time_ms)?;
@@ -181,6 +186,7 @@ impl MessageCodec {
             time_ms: self.time_ms,
             mapping: self.mapping,
             possible_duplicate: flags & POSSIBLE_DUPLICATE != 0,
+            is_backlog: flags & BACKLOG != 0,
             payload: Bytes::copy_from_slice(payload),
             signature: Bytes::copy_from_slice(signature),
         })

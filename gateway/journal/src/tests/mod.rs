@@ -304,6 +304,7 @@ async fn format_is_stable() {
         earliest_ms: 7,
         is_retained: true,
         is_possible_duplicate: true,
+        is_backlog: false,
         is_unique: true,
         is_exclusive: true,
     };

@@ -6,6 +6,7 @@
 //! ```
 //!
 //! If the thing has a standby gateway that does not receive the message, the acknowledgment also waits for the chain.
+mod backlogs;
 mod decoding;
 mod formats;
 pub(super) mod gaps;
@@ -16,6 +17,7 @@ mod replay;
 mod split;
 mod withheld;
 
+pub(crate) use backlogs::note_protocol_version;
 pub(crate) use decoding::{Decoded, decode};
 pub use replay::ReplayOrder;
 
@@ -138,6 +140,8 @@ pub(super) struct Intake {
     has_stale_backlog: bool,
     /// Whether that backlog can hold readings that have been erased since, so that it must not be delivered.
     needs_new_session: bool,
+    /// Whether the journal knew at the start that the chain allows the mark of a private backlog.
+    has_noted_marks: bool,
     /// The warning that is due if the broker turns out to have a backlog.
     backlog_warning: Option<&'static str>,
     /// The start of a subscription that the journal did not know, until its first message.
@@ -158,9 +162,15 @@ impl Intake {
             let _ = to.journal.transact(move |transaction| transaction.reclaim_sessions(source, &regained)).await;
         }
         let load = move |transaction: &mut Transaction<'_>| {
-            Ok((transaction.feed(id)?, transaction.abandoned_sessions(source)?, transaction.counters(id)?))
+            let has_noted_marks = backlogs::has_noted_marks(transaction)?;
+            Ok((
+                transaction.feed(id)?,
+                transaction.abandoned_sessions(source)?,
+                transaction.counters(id)?,
+                has_noted_marks,
+            ))
         };
-        let (state, abandoned, counters) = read(&to.journal, load).await;
+        let (state, abandoned, counters, has_noted_marks) = read(&to.journal, load).await;
         let is_abandoned = feed.sessions.iter().any(|session| abandoned.contains(session));
         let needs_new_session = is_abandoned && feed.private.is_some();
         let has_stale_backlog = feed.has_unsaved_end || is_abandoned;
@@ -183,6 +193,7 @@ impl Intake {
             withheld: None,
             has_stale_backlog,
             needs_new_session,
+            has_noted_marks,
             backlog_warning,
             unrecorded_at_ms,
             unsynced: Arc::default(),
@@ -502,6 +513,7 @@ impl Intake {
             is_unique,
             ..converted
         });
+        let entry = entry.map(|entry| self.with_backlog_mark(entry, is_retained));
 
         let append = Append { parts, entry, feed: Some(update), on_synced };
         let tenant = self.feed.tenant;
@@ -515,6 +527,14 @@ impl Intake {
         if self.feed.is_urgent.load(Ordering::Relaxed) {
             self.to.journal.hurry();
         }
+    }
+
+    /// Marks a private message that is part of a backlog. Its `earliest_ms` is not journaled.
+    fn with_backlog_mark(&self, entry: JournaledMessage, is_retained: bool) -> JournaledMessage {
+        let is_backlog = entry.kind == EntryKind::Private
+            && backlogs::is_backlog(&entry, is_retained)
+            && (self.has_noted_marks || backlogs::allows_marks(self.to.status.protocol_version()));
+        JournaledMessage { is_backlog, ..entry }
     }
 
     /// Returns the time that a device has put into its signature or its payload.

@@ -39,6 +39,7 @@ impl Repeats {
             time_ms: arrived_ms,
             mapping,
             possible_duplicate: false,
+            is_backlog: false,
             payload,
             signature,
         }) {

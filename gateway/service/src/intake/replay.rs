@@ -168,12 +168,9 @@ impl Replay {
         let first_ms = usable.first().map_or(0, |(stored, _)| stored.letter.arrived_at_ms);
         let feed_hash = fingerprint([feed.affordance.as_bytes(), first_ms.to_be_bytes().as_slice()]) as u32;
         for (StoredLetter { letter, is_possible_duplicate, .. }, (entry, parts)) in usable {
-            let entry = Some(JournaledMessage {
-                earliest_ms: letter.earliest_ms,
-                is_possible_duplicate,
-                feed: feed_hash,
-                ..entry
-            });
+            let entry =
+                JournaledMessage { earliest_ms: letter.earliest_ms, is_possible_duplicate, feed: feed_hash, ..entry };
+            let entry = Some(self.intake.with_backlog_mark(entry, false));
             journal.append(feed.tenant, Append { parts, entry, feed: None, on_synced: Box::new(|| ()) }).await;
         }
         journal.flush().await;

@@ -321,6 +321,7 @@ impl Session {
         });
         if previous_version != version {
             journal.note_protocol_version(version);
+            tokio::spawn(crate::intake::note_protocol_version(journal.clone(), version));
             let supported = pervade_client::PROTOCOL_VERSION;
             if version > supported {
                 tracing::warn!(version, supported, "the chain has a newer protocol version; upgrade this gateway");

@@ -89,6 +89,7 @@ impl Evidence {
                     time_ms: U64::from(message.time_ms),
                     mapping_id: message.mapping,
                     possible_duplicate: message.possible_duplicate,
+                    is_backlog: message.is_backlog,
                     payload: message.payload,
                     signature: message.signature,
                 });

@@ -257,6 +257,8 @@ impl<'a> PrivateView<'a> {
         stored: &StoredMessage,
     ) -> Result<Vec<(u32, ObservationRecord)>, HistoryError> {
         let Some(readings) = self.read_once(stream, stored)? else { return Ok(Vec::new()) };
+        // The time of a signed message is the device's own.
+        let is_dated_by_backlog = stored.message.is_backlog && stored.message.signature.is_empty();
         let blank = blank_record(stream, stored, &readings);
         let originals = records_of(stream, stored, readings);
         let slots = self.slots_to_decode_again(stream, stored, &originals, &blank);
@@ -265,6 +267,10 @@ impl<'a> PrivateView<'a> {
             records = Vec::from_iter((1..).zip(self.decode_again(stored, &slots, records, &blank)?));
         }
         records.retain(|(_, record)| !self.lens.is_invalid(record));
+        if is_dated_by_backlog {
+            let without_timestamp = records.iter_mut().filter(|(_, it)| it.time_source == TimeSource::Message as u8);
+            without_timestamp.for_each(|(_, record)| record.time_source = pervade_rpc_types::TimeSource::Backlog as u8);
+        }
         Ok(records)
     }
 

@@ -525,7 +525,7 @@ fn trie_value(leaves: &[Leaf]) -> B256 {
 
 impl<'a> From<&'a Message> for MessageRef<'a> {
     fn from(message: &'a Message) -> Self {
-        let Message { time_ms, mapping, possible_duplicate, ref payload, ref signature } = *message;
-        Self { time_ms, mapping, possible_duplicate, payload, signature }
+        let Message { time_ms, mapping, possible_duplicate, is_backlog, ref payload, ref signature } = *message;
+        Self { time_ms, mapping, possible_duplicate, is_backlog, payload, signature }
     }
 }

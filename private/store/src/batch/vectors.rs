@@ -34,6 +34,7 @@ fn leaves(device: u8) -> Vec<Leaf> {
             time_ms: 1_900_000_000_000 + 1_000 * u64::from(device) + u64::from(index),
             mapping: B256::repeat_byte(0x44),
             possible_duplicate: index == 1,
+            is_backlog: false,
             payload: payload.as_bytes(),
             signature: if index == 2 { &[0x55; 65] } else { &[] },
         };

@@ -44,6 +44,7 @@ fn message(envelope: &[u8]) -> MessageRef<'_> {
         time_ms: ARRIVAL_MS,
         mapping: MAPPING,
         possible_duplicate: false,
+        is_backlog: false,
         payload: PAYLOAD,
         signature: envelope,
     }

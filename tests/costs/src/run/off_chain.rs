@@ -16,7 +16,8 @@ impl Run<'_> {
         let mut state = PrivateState::new(&self.chain.spec, &self.state, self.header.number - 1, block_time);
         let Some(decoder) = state.decoder(mapping)? else { return Ok(()) };
         let time_ms = block_time * 1_000;
-        let message = MessageRef { time_ms, mapping, possible_duplicate: false, payload, signature: &[] };
+        let message =
+            MessageRef { time_ms, mapping, possible_duplicate: false, is_backlog: false, payload, signature: &[] };
         let decode = |_: &mut CountingMeter, time| decoder.decode(B256::ZERO, time, payload).ok();
         let (readings, mut usage) =
             Usage::of(|| pervade_readings::read(message, None, &mut CountingMeter::default(), decode));

@@ -259,3 +259,20 @@ async fn handover_loses_nothing_and_marks_every_copy_while_gateways_are_a_step_a
     assert!(distinct.iter().all(|payload| committed.iter().filter(|one| one == payload).count() <= 1));
     assert!(!committed.iter().any(|one| one.starts_with('2') && one.ends_with('?')));
 }
+
+#[tokio::test]
+async fn backlog_gets_a_mark_once_the_journal_has_seen_version_4() {
+    for (version, is_marked) in [(3, false), (4, true)] {
+        let journal = Journal::in_memory();
+        crate::intake::note_protocol_version(journal.clone(), version).await;
+        let mut window = AckWindow::new();
+        let mut intake = fleet_intake(&journal, OWN, &[OWN]).await;
+        // The subscription was last complete a minute ago, and then three hours ago.
+        for (id, minutes) in [(1, 1), (2, 180)] {
+            intake.gaps = Gaps::new(journal.now_ms() - minutes * 60_000, journal.now_ms());
+            intake.receive(from(&mut window, "a", &id.to_string(), packet(1, id, false))).await;
+        }
+        let marks = Vec::from_iter(journal.all_private(STREAM).await.iter().map(|it| it.message.is_backlog));
+        assert_eq!(marks, [false, is_marked], "version {version}");
+    }
+}

@@ -139,6 +139,7 @@ impl World {
             let payload = format!("{prefix}-{:016x}", self.rng.random::<u64>());
             let mut new = message(self.rng.random_range(0..DEVICES), start_ms + self.rng.random_range(0..6), &payload);
             new.message.possible_duplicate = self.rng.random();
+            new.message.is_backlog = new.message.time_ms.is_multiple_of(3);
             new.message.mapping = B256::repeat_byte(self.rng.random_range(0..2));
             new.message.signature = vec![7; self.rng.random_range(0..2)].into();
             new

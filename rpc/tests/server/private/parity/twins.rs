@@ -90,6 +90,7 @@ impl Fixture {
             time_ms: self.now_ms(),
             mapping: self.mapping,
             possible_duplicate: false,
+            is_backlog: false,
             payload: sent.payload,
             signature,
         };
