@@ -43,6 +43,8 @@ pub struct CorrectionRecord {
     pub range: InvalidRange,
     /// The source of the values that replace them, or `None` if they are only invalid.
     pub redecoding: Option<Redecoding>,
+    /// The block in which it was made.
+    pub block: u64,
     /// The account that has made it.
     pub author: Address,
     /// The member for which that account acted, if any.

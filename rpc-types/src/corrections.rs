@@ -1,5 +1,5 @@
 //! The filter and the result of `pervade_getCorrections`.
-use alloc::string::String;
+use alloc::{string::String, vec::Vec};
 use alloy_primitives::{Address, B256, U64};
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +51,10 @@ pub struct Correction {
     pub reason: String,
     /// The effect that it has on this node now.
     pub status: CorrectionStatus,
+    /// The first 16 agreements that cover the readings, for which `pervade_draftAmendment` can correct a bill. Events
+    /// list none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agreements: Vec<u64>,
 }
 
 /// A correction in the feed of events.
@@ -72,7 +76,7 @@ pub struct CorrectionChange {
 pub enum CorrectionStatus {
     /// The node leaves out or replaces the readings.
     Applied,
-    /// The node shows the readings, because its member has neither made nor accepted the correction.
+    /// The node shows the readings, because its member relies on them, and has not accepted the correction.
     Pending,
     /// The correction has ended.
     Withdrawn,

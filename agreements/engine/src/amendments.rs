@@ -1,6 +1,6 @@
 //! Drafts amendments, and checks those that a referee is to sign in place of a party.
 use crate::{
-    Agreement, AgreementError, Agreements, Pending, Viewer, decided,
+    Agreement, AgreementError, Agreements, Pending, Viewer, corrected, decided,
     details::if_known,
     documents::Documents,
     draft::deposit,
@@ -39,6 +39,7 @@ pub fn draft_amendment(engine: &Agreements, viewer: &Viewer, request: AmendmentR
     let signer = Signer::in_offer(engine, current, account)?.ok_or_else(stranger)?;
     // A small mandate must not give away a large agreement.
     signer.check(engine, Stake::of(current))?;
+    let further = corrected::complete(engine, &registry, &agreement, &mut file, registry.has_private_role)?;
     if let Some(period) = file.corrects {
         check_settled(&agreement, period)?;
     }
@@ -69,6 +70,7 @@ pub fn draft_amendment(engine: &Agreements, viewer: &Viewer, request: AmendmentR
     signer.check(engine, Stake::within(&agreement, &offer))?;
 
     let mut review = examine(&registry, &offer, &annex, &terms, Some(&agreement), account, &overrides)?;
+    further.into_iter().for_each(|sentence| review.add_summary(sentence));
     if review.is_approved {
         review.transactions = proposing(&registry, &offer, Some(current), account, &annex, &encoded, agreement.block)?;
     }

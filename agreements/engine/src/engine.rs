@@ -110,7 +110,9 @@ pub struct PeriodOutline {
 impl Agreements {
     /// Creates the engine of a node. Without a `host`, it has no unpublished items and stores no bills.
     pub fn new(stores: Arc<HistoryStores>, host: Option<Arc<dyn AgreementHost>>) -> Self {
-        Self { stores, host, cache: Arc::default() }
+        let engine = Self { stores, host, cache: Arc::default() };
+        engine.stores.set_agreements(Box::new(crate::table::Coverage::of(&engine)));
+        engine
     }
 
     /// Returns an engine on the same stores that knows only what a restarted node would, for tests.

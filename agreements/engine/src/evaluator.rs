@@ -1,6 +1,8 @@
 //! Reads the messages of items in passes, and has them billed. The agent, the review and all methods use this code.
 use crate::{
     Agreement, Agreements,
+    continuations::Continuations,
+    corrected::AppliedCorrection,
     error::{Deadline, Result, invalid},
     logs::Lookup,
     parallel::in_parallel,
@@ -40,6 +42,8 @@ pub(crate) struct Evaluator<'a> {
     pub(crate) allows_missing: bool,
     /// Whether the offer is that of an agreement, whose holds limit what its bills can read.
     pub(crate) is_agreed: bool,
+    /// The corrections of readings to apply, oldest first. Only the draft of an amendment has any.
+    pub(crate) corrections: &'a [AppliedCorrection],
     pub(crate) deadline: Deadline,
 }
 
@@ -106,6 +110,7 @@ impl<'a> Evaluator<'a> {
             omitted: &[],
             allows_missing: true,
             is_agreed: false,
+            corrections: &[],
             deadline: Deadline::of_call(engine),
         })
     }
@@ -201,10 +206,22 @@ impl<'a> Evaluator<'a> {
             let item = self.prepare(self.item_at(index)?, period, carry.clone(), &pass.neighbors);
             item.request(&mut pass.streams, self.terms.rules());
         }
+        let mut continuations = Continuations::new(self.engine);
         for (share, devices) in &mut pass.streams {
             match share {
                 None => public::collect(self, devices, &budget)?,
                 Some(share) => pass.missing_batches += private::collect(self, share.stream, devices, &budget)?,
+            }
+            for (name, device) in devices {
+                device.find_continuations(self.terms.rules(), |later, earlier| {
+                    self.deadline.check()?;
+                    continuations.continues(later, earlier)
+                })?;
+                // An invalid range hides the new values of later corrections too.
+                let (invalid, decoded): (Vec<_>, Vec<_>) = self.corrections.iter().partition(|it| it.is_invalidation());
+                for correction in decoded.into_iter().chain(invalid) {
+                    correction.apply(self, share.map(|it| it.stream), *name, device)?;
+                }
             }
         }
         Ok((!budget.is_exceeded()).then_some(Pass { values: budget.values(), ..pass }))

@@ -27,6 +27,8 @@ mod bill;
 mod blooms;
 mod choice;
 mod consent;
+mod continuations;
+mod corrected;
 mod corrections;
 mod damage;
 mod decided;

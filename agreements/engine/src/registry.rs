@@ -370,6 +370,10 @@ impl Chain for Registry<'_> {
         })?)
     }
 
+    fn continues(&self, later: B256, earlier: B256) -> Result<bool, OfferError> {
+        Ok(crate::continuations::Continuations::new(self.engine).continues(later, earlier)?)
+    }
+
     fn reports(&self, device: &Device) -> Result<Vec<Report>, OfferError> {
         let engine = self.engine;
         let name = if device.tag.is_zero() { device.thing } else { device.tag };

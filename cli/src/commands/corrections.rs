@@ -167,7 +167,9 @@ pub(super) async fn decode(args: &DecodeArgs) -> Result<(), CliError> {
             "warning: this node has pruned messages from before {time}, so its sinks keep their original readings"
         );
     }
-    if page.observations.iter().all(|entry| entry.decoded_by.is_none()) {
+    // The first page of a large fleet can end before it has reached the range.
+    let has_reached_range = !page.observations.is_empty() || page.next.is_none();
+    if has_reached_range && page.observations.iter().all(|entry| entry.decoded_by.is_none()) {
         eprintln!(
             "warning: the first readings of the range have no new values; check the range, and try a payload with \
              `pervade mapping run`"
@@ -251,4 +253,8 @@ async fn print(node: &Remote, correction: &Correction) {
     print_field("author", &correction.author.to_string());
     print_field("reason", &printable(&correction.reason));
     print_field("status", &status);
+    for agreement in &correction.agreements {
+        let command = format!("pervade agreement correct {agreement} --readings {id}");
+        print_field("agreement", &format!("{agreement} bills the original readings; `{command}` drafts the amendment"));
+    }
 }

@@ -128,6 +128,11 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| things::has_accepted_correction(frame, id, member))
     }
 
+    /// Returns the latest expiry of the unreleased binding grants on a thing, or on a fleet and its instances.
+    pub fn binding_expiry(&mut self, thing: B256) -> Result<Option<u64>, StorageError> {
+        self.read(|frame| things::binding_expiry(frame, thing))
+    }
+
     /// Returns a private trigger, whether or not it is open.
     pub fn trigger(&mut self, id: U256) -> Result<Option<PrivateTrigger>, StorageError> {
         self.find(|frame| private::trigger(frame, id))

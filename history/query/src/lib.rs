@@ -18,7 +18,8 @@
 //! # Non-goals
 //!
 //! This crate does not parse or authenticate calls (`pervade-rpc`), and writes to neither store. It does not read
-//! agreements: `pervade-agreements` implements [`events::AgreementFeed`] and [`meters::MeterRules`] for it.
+//! agreements: `pervade-agreements` implements [`events::AgreementFeed`], [`meters::MeterRules`] and
+//! [`corrections::CoveringAgreements`] for it.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 pub mod browse;

@@ -2,7 +2,7 @@
 use crate::{
     HistoryError,
     browse::AccountFilters,
-    corrections::CorrectionCache,
+    corrections::{CorrectionCache, CoveringAgreements, Parties},
     lookup::{Followed, IdIndex, TriggerIndex},
 };
 use pervade_chainspec::ChainSpec;
@@ -23,6 +23,7 @@ pub struct HistoryStores {
     pub tombstones: TombstoneCache,
     pub(crate) readers: ReaderCache,
     pub(crate) corrections: CorrectionCache,
+    pub(crate) parties: Parties,
     pub(crate) ids: Followed<IdIndex>,
     pub(crate) triggers: Followed<TriggerIndex>,
 }
@@ -44,9 +45,15 @@ impl HistoryStores {
             tombstones: TombstoneCache::default(),
             readers: ReaderCache::default(),
             corrections: CorrectionCache::default(),
+            parties: Parties::default(),
             ids: Followed::default(),
             triggers: Followed::default(),
         }
+    }
+
+    /// Names the source of the agreements, unless there is one. Without it, a member must accept every other's corrections.
+    pub fn set_agreements(&self, agreements: Box<dyn CoveringAgreements>) {
+        let _ = self.parties.agreements.set(agreements);
     }
 
     /// Does a little of the work that the next search for an ID or for a thing's triggers would have to do. Returns

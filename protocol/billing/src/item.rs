@@ -2,8 +2,7 @@
 use crate::{
     Carry, Evidence, Input, Limits, Period, Terms,
     sources::{
-        Channel, DeviceEdge, Narrowing, Neighbors, PASS_VALUES_MAX, Reach, Rejections, Streams, device_of, required_by,
-        want,
+        DeviceEdge, Narrowing, Neighbors, PASS_VALUES_MAX, Reach, Rejections, Streams, device_of, required_by, want,
     },
 };
 use alloy_primitives::B256;
@@ -99,8 +98,7 @@ impl<'a> ItemPeriod<'a> {
             for Service { source, reach, from, exchange } in services {
                 let device = streams.and_then(|streams| streams.get(&reach.share)?.get(&device_of(source)));
                 reasons.extend(device.map(|device| device.rejected.clone()).unwrap_or_default());
-                let messages = device.and_then(|device| device.channels.get(&Channel::of(source)));
-                let messages = messages.into_iter().flatten().filter(|it| reach.has(it)).cloned().collect();
+                let messages = device.map(|device| device.messages_for(source, &reach)).unwrap_or_default();
                 segments.push(Segment { from, required: required_by(source), exchange, messages });
             }
             let series = series::build(&segments, Window { margin, ..window }, rules);

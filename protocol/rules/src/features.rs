@@ -25,5 +25,7 @@ parameters! {
         content_excerpts: bool,
         /// A table can gain columns and indexes, and a row that lacks a column has its default.
         growing_tables: bool,
+        /// A trigger or a bill that names a mapping also takes the mappings that only add the rules of new properties to it.
+        continued_mappings: bool,
     }
 }

@@ -96,6 +96,10 @@ pub struct AmendmentFile {
     /// The index of the settled period whose bill `amount` or `invoice` corrects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub corrects: Option<u32>,
+    /// The ID of a correction of readings. The node then works out `amount`, and the first `corrects` and `payee` whose
+    /// bill that correction changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub readings: Option<u64>,
     /// What the customer pays once, as a fee or a correction. It is negative if the supplier pays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub amount: Option<String>,

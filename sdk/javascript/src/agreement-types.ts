@@ -110,6 +110,8 @@ export type AmendmentFile = {
   corrects?: number;
   amount?: Amount;
   payee?: string;
+  /** The ID of a correction of readings, from which the node works out `amount`, `corrects` and `payee`. */
+  readings?: number;
 };
 
 /** One parameter. `fields` has the members of a group, or the one element of a list. */

@@ -4,22 +4,25 @@ use alloy_primitives::B256;
 use pervade_contracts::IThings::{Trigger, TriggerKind};
 use pervade_history::triggers::triggers_within;
 use pervade_rpc_types::{Part, Sentence, sentence};
-use pervade_semantics::{Property, ValueKind};
-use std::collections::BTreeSet;
+use pervade_semantics::{Mapping, Property, ValueKind};
+use std::{collections::BTreeSet, sync::Arc};
 
 /// A property that a mapping reports.
 struct Output {
     mapping: B256,
+    compiled: Arc<Mapping>,
     /// The revisions of the mapping's model, oldest first.
     models: Vec<B256>,
     property: Property,
 }
 
 impl Output {
-    /// Returns whether a trigger evaluates these readings, provided that they have its subject.
-    fn feeds(&self, trigger: &Trigger) -> bool {
+    /// Returns whether a trigger evaluates these readings, provided that they have its subject. `named` is its mapping.
+    fn feeds(&self, trigger: &Trigger, named: Option<&Mapping>) -> bool {
         let needs_position = matches!(trigger.kind, TriggerKind::Geofence | TriggerKind::Colocated);
-        (trigger.mappingId.is_zero() || trigger.mappingId == self.mapping)
+        (trigger.mappingId.is_zero()
+            || trigger.mappingId == self.mapping
+            || named.is_some_and(|it| self.compiled.continues(it)))
             && (trigger.property.is_zero()
                 || (self.models.contains(&trigger.model) && trigger.property == self.property.id))
             && (!needs_position || self.property.kind == ValueKind::Position)
@@ -40,8 +43,11 @@ pub(crate) fn check(plan: &mut Plan<'_>, thing: B256, earlier: &str, new: &str) 
     for (id, state) in triggers_within(plan.chain.node.stores, thing)? {
         let trigger = &state.trigger;
         let name = sentence!("trigger {} of the contract {}", id.to_string(), state.owner);
-        let is_fed = remaining.iter().any(|output| output.feeds(trigger));
-        if is_fed && added.iter().any(|output| output.property.id == trigger.property && !output.feeds(trigger)) {
+        let defined = (!trigger.mappingId.is_zero()).then(|| plan.mapping(trigger.mappingId)).transpose()?.flatten();
+        let named = defined.as_ref().map(|it| &*it.mapping);
+        let is_fed = remaining.iter().any(|output| output.feeds(trigger, named));
+        if is_fed && added.iter().any(|output| output.property.id == trigger.property && !output.feeds(trigger, named))
+        {
             let message = sentence!(
                 "The trigger {} ignores the readings of the new mapping, because it names another model or mapping.",
                 id.to_string()
@@ -49,7 +55,7 @@ pub(crate) fn check(plan: &mut Plan<'_>, thing: B256, earlier: &str, new: &str) 
             plan.note("bypasses-trigger", message);
         }
 
-        let Some(lost) = removed.iter().find(|output| output.feeds(trigger)) else { continue };
+        let Some(lost) = removed.iter().find(|output| output.feeds(trigger, named)) else { continue };
         if !needs_mapping(trigger) || (is_fed && trigger.subject.is_zero()) {
             continue;
         }
@@ -78,11 +84,20 @@ pub(crate) fn check(plan: &mut Plan<'_>, thing: B256, earlier: &str, new: &str) 
     if !removed.is_empty()
         && let Some(agreements) = agreements_on(plan, thing)
     {
-        let message = sentence!(
-            "An agreement counts only the readings of the mappings that it names. Amend {}, or the new readings may not \
-             be billed.",
-            agreements
-        );
+        let is_continued = |old: &Output| remaining.iter().any(|new| new.compiled.continues(&old.compiled));
+        let message = if removed.iter().all(is_continued) {
+            sentence!(
+                "The new mapping only adds properties, so agreements continue, unless they are older than protocol \
+                 version 4 or name a meter's own key. Check the next bill of {}.",
+                agreements
+            )
+        } else {
+            sentence!(
+                "An agreement counts only the readings of the mappings that it names. Amend {}, or the new readings may \
+                 not be billed.",
+                agreements
+            )
+        };
         plan.note("agreement-mapping", message);
     }
     Ok(())
@@ -100,7 +115,8 @@ fn outputs(plan: &Plan<'_>, mappings: BTreeSet<B256>) -> Result<Vec<Output>> {
     for mapping in mappings {
         let Some(defined) = plan.mapping(mapping)? else { continue };
         let models: Vec<_> = defined.model_steps().iter().map(|step| step.id).collect();
-        let output = |property| Output { mapping, models: models.clone(), property };
+        let output =
+            |property| Output { mapping, compiled: Arc::clone(&defined.mapping), models: models.clone(), property };
         outputs.extend(defined.mapping.properties().cloned().map(output));
     }
     Ok(outputs)

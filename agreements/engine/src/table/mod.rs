@@ -12,12 +12,14 @@
 //! from those after a start, until it has read each one again.
 mod agreements;
 mod bills;
+mod coverage;
 mod page;
 mod row;
 mod saved;
 mod selection;
 mod waits;
 
+pub(crate) use coverage::Coverage;
 pub(crate) use row::{Row, Sums};
 pub(crate) use waits::Wait;
 pub use {

@@ -38,7 +38,7 @@ pub(crate) struct Row {
     /// The status when the row was read. An offer can have expired since.
     pub(super) last_status: AgreementStatus,
     /// The Unix second after which the first offer has expired.
-    expiry: u64,
+    pub(super) expiry: u64,
     version: u16,
     template: Option<String>,
     pub(super) supplier: NamedAccount,

@@ -39,6 +39,8 @@ pub trait Chain {
     -> Result<u64, OfferError>;
     /// Returns a mapping.
     fn mapping(&self, id: B256) -> Result<Option<Rc<MappingDocument>>, OfferError>;
+    /// Returns whether a mapping only adds the rules of new properties to an earlier one.
+    fn continues(&self, later: B256, earlier: B256) -> Result<bool, OfferError>;
     /// Returns the latest values of a device, newest first.
     fn reports(&self, device: &Device) -> Result<Vec<Report>, OfferError>;
     /// Returns the series of some of an offer's sources, which are empty where the client may not read them.

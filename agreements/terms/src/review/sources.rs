@@ -72,7 +72,7 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
                 let message = sentence!("The offer must share {} exactly if it is private.", device_name(&device));
                 review.findings.add("invalid-source", Risk::Fatal, message);
             }
-            check_counting(review, source, &device, &mapping);
+            check_counting(review, source, &device, &mapping)?;
             if replaced.is_none() {
                 let owner = chain.member(device.owner)?.unwrap_or_else(|| device.owner.to_string());
                 devices[index].push((owner, device_name(&device).to_string()));
@@ -227,11 +227,17 @@ fn delivery(review: &mut Review<'_>, schema: &Schema, item: &Item) -> Result<(),
     Ok(())
 }
 
-fn check_counting(review: &mut Review<'_>, source: &Source, device: &Device, mapping: &MappingDocument) {
-    if let Some(problem) = why_silent(source, device, mapping) {
+fn check_counting(
+    review: &mut Review<'_>,
+    source: &Source,
+    device: &Device,
+    mapping: &MappingDocument,
+) -> Result<(), OfferError> {
+    if let Some(problem) = why_silent(review.chain, source, device, mapping)? {
         let message = sentence!("No reading of {} would count, because {}.", device_name(device), problem);
         review.findings.add("silent-source", Risk::Parties, message);
     }
+    Ok(())
 }
 
 /// Adds a mapping to the review unless it is there. Returns false if the offer has too many.
@@ -281,13 +287,23 @@ fn show_mapping(review: &mut Review<'_>, id: B256, mapping: &MappingDocument) ->
 }
 
 /// Returns why a source cannot have readings, as far as the registry shows.
-fn why_silent(source: &Source, device: &Device, mapping: &MappingDocument) -> Option<&'static str> {
+fn why_silent(
+    chain: &dyn Chain,
+    source: &Source,
+    device: &Device,
+    mapping: &MappingDocument,
+) -> Result<Option<&'static str>, OfferError> {
     let is_signed = !source.key.is_empty();
-    if !mapping.properties.iter().any(|it| it.id == source.property && mapping.reads(it)) {
+    let mut uses_mapping = device.mappings.is_empty() || device.mappings.contains(&source.mappingId);
+    for used in &device.mappings {
+        uses_mapping = uses_mapping || chain.continues(*used, source.mappingId)?;
+    }
+
+    Ok(if !mapping.properties.iter().any(|it| it.id == source.property && mapping.reads(it)) {
         Some("the mapping never reads the property")
     } else if gives_subject(source, device, mapping) == Some(false) {
         Some("the mapping never gives the property the subject that the offer names")
-    } else if !device.mappings.is_empty() && !device.mappings.contains(&source.mappingId) {
+    } else if !uses_mapping {
         Some("the device uses another mapping, even if its rules are the same")
     } else if device.id.is_some() && is_signed && (source.keyType, &source.key) != (device.key_type, &device.key) {
         Some("the device has another key")
@@ -298,7 +314,7 @@ fn why_silent(source: &Source, device: &Device, mapping: &MappingDocument) -> Op
         Some("the offer requires more trust than the device's messages have")
     } else {
         None
-    }
+    })
 }
 
 /// Returns whether the mapping can give a source's subject, or `None` if that depends on the device's messages.
@@ -312,7 +328,7 @@ pub(super) fn is_absent(chain: &dyn Chain, source: &Source) -> Result<bool, Offe
     let (Some(device), Some(mapping)) = (chain.device(source)?, chain.mapping(source.mappingId)?) else {
         return Ok(true);
     };
-    Ok(why_silent(source, &device, &mapping).is_some() || reports_only_others(source, &chain.reports(&device)?))
+    Ok(why_silent(chain, source, &device, &mapping)?.is_some() || reports_only_others(source, &chain.reports(&device)?))
 }
 
 fn reports_only_others(source: &Source, reports: &[Report]) -> bool {

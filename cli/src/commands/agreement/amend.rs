@@ -105,14 +105,17 @@ pub struct CorrectArgs {
     #[command(flatten)]
     pub proposal: ProposalArgs,
     /// Number of the settled period
-    #[arg(long, value_name = "NUMBER", value_parser = parse_index, required_unless_present = "fee")]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_index, required_unless_present_any = ["fee", "readings"])]
     pub period: Option<u32>,
     /// Correct a fee. Once the last period is settled, correct that period instead
     #[arg(long, conflicts_with = "period")]
     pub fee: bool,
     /// Difference to the bill. A negative one, such as -12.50, gives a credit note
-    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true)]
-    pub amount: String,
+    #[arg(long, value_name = "AMOUNT", allow_negative_numbers = true, required_unless_present = "readings")]
+    pub amount: Option<String>,
+    /// Number of a correction of readings, from which the node works out the amount and the period
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["fee", "amount"])]
+    pub readings: Option<u64>,
     /// Payee whose bill is wrong [default: the only one, or else the supplier]
     #[arg(long, value_name = "ACCOUNT")]
     pub payee: Option<String>,
@@ -225,8 +228,14 @@ pub(super) async fn replace(args: &ReplaceArgs) -> Result<(), CliError> {
 }
 
 pub(super) async fn correct(args: &CorrectArgs) -> Result<(), CliError> {
-    let amount = Some(args.amount.clone());
-    let file = AmendmentFile { corrects: args.period, amount, payee: args.payee.clone(), ..Default::default() };
+    let amount = args.amount.clone();
+    let file = AmendmentFile {
+        corrects: args.period,
+        amount,
+        readings: args.readings,
+        payee: args.payee.clone(),
+        ..Default::default()
+    };
     propose(&args.proposal, file).await
 }
 

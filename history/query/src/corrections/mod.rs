@@ -7,17 +7,21 @@
 //! ```
 //!
 //! An owner is often a party to an agreement about its readings, and must not be able to hide them from the other party.
-//! A member's nodes therefore apply a correction only if that member has made or accepted it. A node without a member
-//! applies all.
+//! The nodes of such a party therefore apply a correction only once it has accepted it. All other nodes apply it at once.
 mod calldata;
 mod lens;
+mod parties;
 mod redecoder;
 
 pub(crate) use lens::{Lens, Marks, ReadingKey};
+pub use parties::CoveringAgreements;
+pub(crate) use parties::Parties;
 pub(crate) use redecoder::{RawMessage, Redecoder, Slot, with_value};
 
 use crate::{
     HistoryError, HistoryStores,
+    limits::OBSERVATIONS_MAX,
+    observations::{HistoryQuery, Search},
     private::{latest_state, stream_of_device},
 };
 use alloy_primitives::{B256, U64};
@@ -29,7 +33,11 @@ use pervade_contracts::{
 };
 use pervade_evm_ext::things;
 use pervade_rpc_types::{Correction, CorrectionChange, CorrectionFilter, CorrectionStatus};
-use std::{collections::BTreeMap, time::Instant};
+use pervade_storage::{Direction, ObservationOrder, ObservationOrigin, ObservationRecord};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
 
 /// The maximum number of corrections per response.
 pub const CORRECTIONS_MAX: usize = 256;
@@ -47,6 +55,8 @@ struct Known {
     /// The number of changes that have been read.
     changes: u64,
     all: BTreeMap<u64, Correction>,
+    /// Those that the member must accept, or has had to.
+    to_accept: BTreeSet<u64>,
     applied: CorrectionSet,
     /// The applied and the pending ones.
     in_force: CorrectionSet,
@@ -74,6 +84,7 @@ impl Known {
             author,
             reason,
             status,
+            agreements: Vec::new(),
         };
         self.all.insert(id, correction);
     }
@@ -81,17 +92,17 @@ impl Known {
 
 /// Returns the corrections of the latest state.
 fn current(stores: &HistoryStores) -> Result<MutexGuard<'_, Known>, HistoryError> {
-    let mut known = stores.corrections.0.lock();
     let progress = stores.private.as_ref().map(|service| service.progress().borrow().clone());
     let member = progress.as_ref().and_then(|progress| progress.member);
-    if known.member != member {
-        *known = Known { member, ..Known::default() };
-    }
-
     let mut state = latest_state(stores);
     let deadline = Instant::now() + stores.call_time_max;
+    let mut known = stores.corrections.0.lock();
     loop {
-        let changed = state.changed_corrections(known.changes, CHANGES_PER_READ)?;
+        if known.member != member {
+            *known = Known { member, ..Known::default() };
+        }
+        let first = known.changes;
+        let changed = state.changed_corrections(first, CHANGES_PER_READ)?;
         if changed.is_empty() {
             return Ok(known);
         }
@@ -99,27 +110,41 @@ fn current(stores: &HistoryStores) -> Result<MutexGuard<'_, Known>, HistoryError
         if member.is_none() && progress.as_ref().is_some_and(|progress| progress.block == 0) {
             return Err(HistoryError::PrivateBehind);
         }
-        if Instant::now() > deadline {
-            return Err(HistoryError::Internal {
-                reason: "the node is still loading the corrections; try again".into(),
-            });
-        }
 
-        for id in changed {
+        for (id, change) in changed.into_iter().zip(first..) {
+            if Instant::now() > deadline {
+                return Err(still_loading());
+            }
             let record = state.correction(id)?.ok_or_else(|| not_in_state(id))?;
+            let must_accept = match member.filter(|member| record.member != Some(*member)) {
+                _ if known.all.contains_key(&id) => known.to_accept.contains(&id),
+                // The agreements have locks of their own, whose holders can wait for this one.
+                Some(member) if !record.is_withdrawn => {
+                    MutexGuard::unlocked(&mut known, || stores.parties.includes(stores, &record, member))?
+                }
+                _ => false,
+            };
+            if (known.member, known.changes) != (member, change) {
+                // Another call has gone on meanwhile.
+                break;
+            }
+
             let status = match member {
                 _ if record.is_withdrawn => CorrectionStatus::Withdrawn,
                 // Without its private store, a node cannot tell whose it is.
                 None if progress.is_none() => CorrectionStatus::Pending,
-                Some(member) if record.member != Some(member) && !state.has_accepted_correction(id, member)? => {
-                    CorrectionStatus::Pending
-                }
+                Some(member) if must_accept && !state.has_accepted_correction(id, member)? => CorrectionStatus::Pending,
                 _ => CorrectionStatus::Applied,
             };
+            known.to_accept.extend(must_accept.then_some(id));
             known.put(id, record, status);
             known.changes += 1;
         }
     }
+}
+
+fn still_loading() -> HistoryError {
+    HistoryError::Internal { reason: "the node is still loading the corrections; try again".into() }
 }
 
 fn not_in_state(id: u64) -> HistoryError {
@@ -135,10 +160,9 @@ pub(crate) fn after_change(stores: &HistoryStores, log: &CorrectionChanged) -> R
         return Ok(CorrectionChange { correction, adds_readings: false });
     }
 
-    // A sink fetches the new values once its member has agreed, so that no other member can fill its database.
+    // A sink fetches the new values with the step that has applied the correction on this node.
     let mut state = latest_state(stores);
-    let maker = state.correction(log.id)?.and_then(|record| record.member);
-    let adds_readings = match known.member.filter(|member| Some(*member) != maker) {
+    let adds_readings = match known.member.filter(|_| known.to_accept.contains(&log.id)) {
         Some(member) => log.step == CorrectionStep::Accepted && state.member_of(log.account)? == Some(member),
         None => log.step == CorrectionStep::Made,
     };
@@ -159,7 +183,50 @@ pub fn list(
     };
     let first = filter.after.unwrap_or_default().to::<u64>().saturating_add(1);
     let known = current(stores)?;
-    Ok(known.all.range(first..).map(|(_, it)| it).filter(concerns).take(CORRECTIONS_MAX).cloned().collect())
+    let mut page =
+        Vec::from_iter(known.all.range(first..).map(|(_, it)| it).filter(concerns).take(CORRECTIONS_MAX).cloned());
+    drop(known);
+
+    let Some(agreements) = stores.parties.agreements.get() else { return Ok(page) };
+    let mut state = latest_state(stores);
+    for correction in page.iter_mut().filter(|it| it.status != CorrectionStatus::Withdrawn) {
+        let Some(record) = state.correction(correction.id.to())? else { continue };
+        // The agreements are only advice, so the list does not fail while the node still reads them.
+        let Ok(ids) = agreements.ids(&record, has_private_role) else { break };
+        correction.agreements = ids;
+    }
+    Ok(page)
+}
+
+/// Returns the applied corrections that precede the one with this ID and have the same thing, oldest first.
+pub fn applied_before(stores: &HistoryStores, id: u64, thing: B256) -> Result<Vec<u64>, HistoryError> {
+    let known = current(stores)?;
+    let earlier = known.all.range(..id).filter(|(_, it)| it.thing == thing && it.status == CorrectionStatus::Applied);
+    Ok(earlier.map(|(id, _)| *id).collect())
+}
+
+/// Visits the values that a correction with a mapping gives one device, whatever the correction's status.
+pub fn visit_new_values(
+    stores: &HistoryStores,
+    (id, correction): (u64, &CorrectionRecord),
+    mut query: HistoryQuery,
+    visit: &mut dyn FnMut(ObservationRecord),
+) -> Result<(), HistoryError> {
+    let deadline = Instant::now() + stores.call_time_max;
+    let order = ObservationOrder::Time;
+    let direction = Direction::Forward;
+    while Instant::now() <= deadline {
+        let mut history = query.history_through(stores, || Ok(Lens::of_correction(id, correction)))?;
+        let page =
+            history.search(Search { order, direction, limit: OBSERVATIONS_MAX, from_time_ms: None, shares: 1 })?;
+        let records = page.items.into_iter().map(|found| found.observation.record);
+        records.filter(|record| record.origin == ObservationOrigin::Redecoded).for_each(&mut *visit);
+        query.cursor = page.next;
+        if query.cursor.is_none() {
+            return Ok(());
+        }
+    }
+    Err(HistoryError::InvalidParams { reason: "decoding the messages of this correction again takes too long" })
 }
 
 fn fleet_of(stores: &HistoryStores, device: B256, has_private_role: bool) -> Result<Option<B256>, HistoryError> {

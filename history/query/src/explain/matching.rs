@@ -22,6 +22,7 @@ const LISTED_MAX: usize = 12;
 pub(super) struct Matcher<'a> {
     device: &'a Device,
     mappings: BTreeMap<B256, MappingTarget>,
+    stores: &'a HistoryStores,
 }
 
 /// The model of a mapping, which takes far less memory than the mapping.
@@ -59,7 +60,7 @@ fn recreate(reason: impl Into<String>, with: &str) -> Option<StageProblem> {
 }
 
 impl<'a> Matcher<'a> {
-    pub(super) fn new(stores: &HistoryStores, device: &'a Device) -> Result<Self, HistoryError> {
+    pub(super) fn new(stores: &'a HistoryStores, device: &'a Device) -> Result<Self, HistoryError> {
         let used = device.readings.iter().flatten().map(|reading| &reading.record.mapping_id);
         let mut mappings = BTreeMap::new();
         for id in device.mappings.iter().flatten().chain(used).collect::<BTreeSet<_>>().into_iter().take(MAPPINGS_MAX) {
@@ -67,7 +68,16 @@ impl<'a> Matcher<'a> {
                 (*id, MappingTarget { model: stored.model, definition: stored.mapping.model().clone() })
             }));
         }
-        Ok(Self { device, mappings })
+        Ok(Self { device, mappings, stores })
+    }
+
+    /// Returns the device's mappings that continue the one which a trigger names.
+    fn continuations(&self, config: &Trigger) -> BTreeSet<B256> {
+        // A failed read only changes the advice.
+        let load = |id| mapping(self.stores.spec(), self.stores.storage().latest_view(), id).ok().flatten();
+        let Some(named) = load(config.mappingId) else { return BTreeSet::new() };
+        let revised = self.mappings.iter().filter(|(_, it)| !it.model.earlier.is_empty()).map(|(id, _)| *id);
+        revised.filter(|id| load(*id).is_some_and(|later| later.mapping.continues(&named.mapping))).collect()
     }
 
     /// Returns the reason why no future message of the device can match.
@@ -92,7 +102,8 @@ impl<'a> Matcher<'a> {
 
         // Each step narrows the mappings. It first lists those that remain, to suggest them as the fix.
         let ids = list(current.iter().map(|(id, _)| id));
-        current.retain(|(id, _)| passes(config.mappingId, **id));
+        let continuations = self.continuations(config);
+        current.retain(|(id, _)| passes(config.mappingId, **id) || continuations.contains(*id));
         if current.is_empty() {
             return recreate(
                 format!("the thing does not use the mapping {}", config.mappingId),
@@ -136,12 +147,13 @@ impl<'a> Matcher<'a> {
             }
         };
 
+        let continuations = self.continuations(config);
         let has_model =
             |id| config.property.is_zero() || self.mappings.get(&id).is_none_or(|it| it.model.includes(config.model));
         keep(
             &|IndexedObservation { record, .. }| {
                 passes(config.property, record.property)
-                    && passes(config.mappingId, record.mapping_id)
+                    && (passes(config.mappingId, record.mapping_id) || continuations.contains(&record.mapping_id))
                     && has_model(record.mapping_id)
                     && accepts(config, record.kind)
             },

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use std::ops::Range;
 
 /// A filter of observations, with the order and the position of a page. An empty list of names matches any.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub struct HistoryQuery {
     /// The position of the filter among the arguments of the client's call, which errors name.
     pub index: usize,
@@ -151,18 +151,27 @@ impl HistoryQuery {
 
     /// Opens the history in the store that has the named readings.
     pub(crate) fn history<'a>(&self, stores: &'a HistoryStores) -> Result<Box<dyn History + 'a>, HistoryError> {
-        check_sources_and_fleets(stores, self.index, &self.source, &self.fleet, self.has_private_role)?;
         let view = if self.original { ReadingView::Original } else { ReadingView::Corrected };
+        self.history_through(stores, || Lens::of(stores, view))
+    }
+
+    /// Does the same as [`Self::history`] with a view of the caller's, which is taken after the blocks are resolved.
+    pub(crate) fn history_through<'a>(
+        &self,
+        stores: &'a HistoryStores,
+        lens: impl FnOnce() -> Result<Lens, HistoryError>,
+    ) -> Result<Box<dyn History + 'a>, HistoryError> {
+        check_sources_and_fleets(stores, self.index, &self.source, &self.fleet, self.has_private_role)?;
         Ok(match self.selection(stores)? {
             Some(selection) => {
                 let cursor = self.cursor(ScanCursor::from_bytes)?;
                 let range = self.resolve(stores)?;
-                let lens = Lens::of(stores, view)?;
+                let lens = lens()?;
                 Box::new(PrivateHistory::new(stores, self.has_private_role, selection, &range, lens, cursor)?)
             }
             None => {
                 let cursor = self.cursor(PublicCursor::from_bytes)?;
-                public_history(stores, self.filter(stores)?, Lens::of(stores, view)?, cursor)?
+                public_history(stores, self.filter(stores)?, lens()?, cursor)?
             }
         })
     }

@@ -45,14 +45,31 @@ pub fn series(
     let points = points.map_or(POINTS_MAX, |points| points.clamp(2, POINTS_MAX as u64) as usize);
     let mut history = query.history(stores)?;
     let deadline = Instant::now() + stores.call_time_max;
-    let page = history.search(Search { limit: points, ..OLDEST })?;
+    let mut first_page = |search: Search| {
+        let mut page = history.search(search)?;
+        // A search can reach its limit of work before its first match, for example in a long invalid range.
+        while let Some(cursor) = page.next.clone().filter(|_| page.items.is_empty()) {
+            check_time(deadline)?;
+            page = query.clone().with_cursor(cursor).history(stores)?.search(search)?;
+        }
+        Ok::<_, HistoryError>(page)
+    };
+    let page = first_page(Search { limit: points, ..OLDEST })?;
     let is_complete = page.next.is_none();
     let found = match page.items.first() {
-        Some(oldest) if !is_complete => sample(&mut *history, oldest.observation.record.time_ms, points, deadline)?,
+        Some(oldest) if !is_complete => {
+            let newest = first_page(Search { direction: Direction::Backward, ..OLDEST })?.items.pop();
+            sample(&mut *history, oldest, newest.unwrap_or_else(|| oldest.clone()), points, deadline)?
+        }
         _ => page.items,
     };
     let Coverage { retained, gaps, .. } = history.coverage()?;
     Ok(SampledSeries { retained, gaps, is_complete, points: to_points(found)? })
+}
+
+fn check_time(deadline: Instant) -> Result<(), HistoryError> {
+    let reason = "sampling takes too long; request fewer points or a shorter period";
+    if Instant::now() > deadline { Err(HistoryError::InvalidParams { reason }) } else { Ok(()) }
 }
 
 fn to_points(found: Vec<Found>) -> Result<Vec<PointJson>, HistoryError> {
@@ -63,24 +80,20 @@ fn to_points(found: Vec<Found>) -> Result<Vec<PointJson>, HistoryError> {
     points.collect()
 }
 
-/// Returns up to `points` observations that are spread evenly from `start_ms` to the newest one.
+/// Returns up to `points` observations that are spread evenly from the oldest to the newest one.
 fn sample(
     history: &mut dyn History,
-    start_ms: u64,
+    oldest: &Found,
+    newest: Found,
     points: usize,
     deadline: Instant,
 ) -> Result<Vec<Found>, HistoryError> {
-    let newest = history.search(Search { direction: Direction::Backward, ..OLDEST })?.items.pop();
-    let Some(newest) = newest else { return Ok(Vec::new()) };
+    let start_ms = oldest.observation.record.time_ms;
     let width_ms = newest.observation.record.time_ms.saturating_sub(start_ms);
     let gaps = points - 1;
-    let mut found: Vec<Found> = Vec::new();
-    for point in 0..gaps {
-        if Instant::now() > deadline {
-            return Err(HistoryError::InvalidParams {
-                reason: "sampling takes too long; request fewer points or a shorter period",
-            });
-        }
+    let mut found = vec![oldest.clone()];
+    for point in 1..gaps {
+        check_time(deadline)?;
         // The product of two 64-bit numbers needs 128 bits.
         let offset_ms = u128::from(width_ms) * point as u128 / gaps as u128;
         let time_ms = start_ms.saturating_add(u64::try_from(offset_ms).unwrap_or(u64::MAX));

@@ -58,7 +58,9 @@ impl PublicPartner {
         for log in logs.iter().filter(|log| is_fleet || log.source == self.name) {
             let decoder = mappings.load(&mut head.state, log.mappingId)?;
             let model = decoder.map(|decoder| evaluator.model_of(decoder)).unwrap_or_default();
-            firings.extend(head.state.observed(evaluator, self.name, log, model, block_time)?);
+            let mapping = decoder.map_or(log.mappingId, |decoder| evaluator.mapping_of(log.mappingId, decoder));
+            let log = Observed { mappingId: mapping, ..log.clone() };
+            firings.extend(head.state.observed(evaluator, self.name, &log, model, block_time)?);
         }
         Ok(firings)
     }

@@ -349,6 +349,7 @@ impl Reporter {
         let block_time = stored.block_time;
         let decoder = mappings.load(&mut head.state, mapping)?;
         let model = decoder.map(|decoder| self.evaluator.model_of(decoder)).unwrap_or_default();
+        let mapping = decoder.map_or(mapping, |decoder| self.evaluator.mapping_of(mapping, decoder));
         let mut decoded = Decoded { device, mapping, model, block_time, readings, replay, subjects: BTreeMap::new() };
         if self.has_erasures || self.feeds.values().any(|feed| feed.earlier.is_some()) {
             decoded.subjects = head.state.subjects(&self.evaluator, decoded.message())?;

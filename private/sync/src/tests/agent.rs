@@ -160,10 +160,8 @@ fn each_owner_gets_one_slice_of_a_round_however_many_messages_and_triggers_it_ha
 #[test]
 fn trigger_keeps_its_state_across_a_revision_of_its_model() {
     let mut network = Network::new();
-    // A trigger that names a mapping accepts no other.
-    let mapping = std::mem::take(&mut network.mapping);
+    // The trigger names the first mapping, which that of the revision continues.
     let (_, owner, mut reader) = open(&network, TriggerKind::Threshold);
-    network.mapping = mapping;
     network.commit(&owner.node, &[("a", 9)]);
     assert_eq!(reader.act(&network, &[&owner.node]), REPORT);
 

@@ -18,8 +18,9 @@ use pervade_readings::{
     Readings,
     series::{Message, Provenance, Sample, key_id},
 };
+use pervade_rules::Rules;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
     sync::atomic::{AtomicUsize, Ordering},
 };
@@ -141,6 +142,10 @@ pub struct DeviceMessages {
     pub channels: BTreeMap<Channel, Vec<Message>>,
     /// The messages that yield no readings, by reason.
     pub rejected: BTreeMap<&'static str, Rejections>,
+    /// The mappings that its sources name.
+    pub mappings: BTreeSet<B256>,
+    /// The mappings of its messages that continue one of those, each before the one that it continues.
+    continuations: BTreeSet<(B256, B256)>,
     /// The least trust that any of its sources requires, by the hash of their key.
     least_trust: BTreeMap<Option<B256>, u8>,
     /// The index in each channel of the first authentic message with a sequence number and a time.
@@ -159,12 +164,15 @@ pub(crate) fn want(devices: &mut Devices, source: &Source, span_ms: &RangeInclus
         span_ms: span_ms.clone(),
         channels: BTreeMap::new(),
         rejected: BTreeMap::new(),
+        mappings: BTreeSet::new(),
+        continuations: BTreeSet::new(),
         least_trust: BTreeMap::new(),
         originals: BTreeMap::new(),
     };
     let device = devices.entry(device_of(source)).or_insert_with(empty);
     device.span_ms = join(device.span_ms.clone(), span_ms.clone());
     device.channels.entry(Channel::of(source)).or_default();
+    device.mappings.insert(source.mappingId);
     let Provenance { key, trust, .. } = required_by(source);
     device.least_trust.entry(key).and_modify(|least| *least = trust.min(*least)).or_insert(trust);
 }
@@ -179,6 +187,43 @@ fn join(one: RangeInclusive<u64>, other: RangeInclusive<u64>) -> RangeInclusive<
 }
 
 impl DeviceMessages {
+    /// Finds the mappings of the collected messages that count as one that a source names. `continues` is
+    /// `Mapping::continues` for two IDs.
+    ///
+    /// # Errors
+    /// Returns the first error of `continues`.
+    pub fn find_continuations<E>(
+        &mut self,
+        rules: &Rules,
+        mut continues: impl FnMut(B256, B256) -> Result<bool, E>,
+    ) -> Result<(), E> {
+        if !rules.features.continued_mappings {
+            return Ok(());
+        }
+        let mut used = BTreeSet::new();
+        used.extend(self.channels.values().flatten().map(|message| message.provenance.mapping));
+        for later in used {
+            for &earlier in self.mappings.iter().filter(|earlier| **earlier != later) {
+                if continues(later, earlier)? {
+                    self.continuations.insert((later, earlier));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the messages of a source within its reach. Those of a continuation have the source's own mapping.
+    pub(crate) fn messages_for(&self, source: &Source, reach: &Reach) -> Vec<Message> {
+        let all = self.channels.get(&Channel::of(source)).into_iter().flatten();
+        let mut messages = Vec::from_iter(all.filter(|message| reach.has(message)).cloned());
+        for Message { provenance, .. } in &mut messages {
+            if self.continuations.contains(&(provenance.mapping, source.mappingId)) {
+                provenance.mapping = source.mappingId;
+            }
+        }
+        messages
+    }
+
     /// Keeps what the channels need of a message.
     ///
     /// The log of a public message has neither its own time nor, without values, its mapping. Any message therefore
@@ -244,9 +289,9 @@ mod tests {
     fn nearly_full() -> (DeviceMessages, Budget) {
         let channels = [(CHANNEL, Vec::new())].into();
         let least_trust = [(SIGNED.key, SIGNED.trust)].into();
-        let (rejected, originals) = Default::default();
+        let (rejected, mappings, continuations, originals) = Default::default();
         let budget = Budget { values: (PASS_VALUES_MAX - 1).into(), strays: (STRAY_VALUES_MAX - 1).into() };
-        (DeviceMessages { span_ms: 5..=9, channels, rejected, least_trust, originals }, budget)
+        (DeviceMessages { span_ms: 5..=9, channels, rejected, mappings, continuations, least_trust, originals }, budget)
     }
 
     fn signed(time_ms: u64) -> Decoded {

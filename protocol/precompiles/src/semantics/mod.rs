@@ -16,11 +16,13 @@
 //!         Document: +0 bits 0-63 length, 64-79 the protocol version that defined it; +1 the value (Frame::store_value)
 //! 2     mapping(bytes32 key => Latest)             key = keccak256(abi.encode(source, subject, model)); see `latest`
 //! 3     mapping(address => mapping(bytes32 topic0 or selector => bytes32 mappingId))
+//! 4     mapping(bytes32 later => mapping(bytes32 earlier => 1 if `later` continues it, 2 if not)); see `continuations`
 //! ```
 //!
 //! Compiled mappings are cached in memory. The cache is not observable, because loading and compiling are charged on
 //! every use.
 mod bindings;
+pub(crate) mod continuations;
 mod errors;
 mod latest;
 mod mappings;
@@ -50,6 +52,7 @@ const MODELS: U256 = U256::ZERO;
 const MAPPINGS: U256 = U256::from_limbs([1, 0, 0, 0]);
 const LATEST: U256 = U256::from_limbs([2, 0, 0, 0]);
 const BINDINGS: U256 = U256::from_limbs([3, 0, 0, 0]);
+const CONTINUATIONS: U256 = U256::from_limbs([4, 0, 0, 0]);
 
 const DOCUMENT_LENGTH: Field = Field::new(0, 64);
 const DOCUMENT_VERSION: Field = Field::new(64, 16);

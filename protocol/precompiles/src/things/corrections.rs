@@ -3,8 +3,8 @@
 //! ```text
 //! 80  mapping(uint64 id => Correction):
 //!       +0 thing, +1 device, +2 property
-//!       +3 bits 0-159 author, 160-191 its member or zero, 192 is withdrawn
-//!       +4 bits 0-63 first time, 64-127 time after the last, 128-191 its block if it has a mapping
+//!       +3 bits 0-159 author, 160-191 its member or zero, 192 is withdrawn, 193 has a mapping
+//!       +4 bits 0-63 first time, 64-127 time after the last, 128-191 its block
 //!       +5 string reason
 //!       +6 mapping(uint32 member => has accepted)
 //!       +7 the mapping that decodes the messages again
@@ -47,6 +47,7 @@ const MAPPING: u64 = 7;
 const AUTHOR: Field = Field::new(0, 160);
 const MEMBER: Field = Field::new(160, 32);
 const IS_WITHDRAWN: Field = Field::new(192, 1);
+const HAS_MAPPING: Field = Field::new(193, 1);
 const FROM_MS: Field = Field::new(0, 64);
 const TO_MS: Field = Field::new(64, 64);
 const BLOCK: Field = Field::new(128, 64);
@@ -103,9 +104,10 @@ fn make(frame: &mut Frame<'_>, call: IThings::invalidateReadingsCall, mapping: O
     let member = governance::acting_member(frame, author)?.unwrap_or_default();
     let first = frame.mapping_of(CORRECTIONS, U256::from(id))?;
     let authorship = MEMBER.set_u64(AUTHOR.set_address(U256::ZERO, author), member.into());
-    let mut times = TO_MS.set_u64(FROM_MS.set_u64(U256::ZERO, call.fromTimeMs), call.toTimeMs);
+    let authorship = HAS_MAPPING.set_u64(authorship, mapping.is_some().into());
+    let times = TO_MS.set_u64(FROM_MS.set_u64(U256::ZERO, call.fromTimeMs), call.toTimeMs);
+    let times = BLOCK.set_u64(times, frame.call().block_number);
     if let Some(mapping) = mapping {
-        times = BLOCK.set_u64(times, frame.call().block_number);
         frame.store(THINGS_ADDRESS, offset(first, MAPPING), word(mapping))?;
     }
     frame.store(THINGS_ADDRESS, first, word(thing))?;
@@ -183,12 +185,11 @@ pub fn correction(frame: &mut Frame<'_>, id: u64) -> Result<CorrectionRecord> {
     let authorship = frame.load(THINGS_ADDRESS, offset(first, AUTHORSHIP))?;
     let times = frame.load(THINGS_ADDRESS, offset(first, TIMES))?;
     let reason = frame.load_bytes(THINGS_ADDRESS, offset(first, REASON))?;
-    let redecoding = match BLOCK.get_u64(times) {
-        0 => None,
-        block => Some(Redecoding { mapping: frame.load(THINGS_ADDRESS, offset(first, MAPPING))?.into(), block }),
-    };
+    let block = BLOCK.get_u64(times);
+    let mapping = HAS_MAPPING.is_set(authorship).then(|| frame.load(THINGS_ADDRESS, offset(first, MAPPING)));
     Ok(CorrectionRecord {
-        redecoding,
+        block,
+        redecoding: mapping.transpose()?.map(|mapping| Redecoding { mapping: mapping.into(), block }),
         range: InvalidRange { thing, device, property, times_ms: FROM_MS.get_u64(times)..TO_MS.get_u64(times) },
         author: AUTHOR.get_address(authorship),
         member: Some(MEMBER.get(authorship).saturating_to::<u32>()).filter(|member| *member != 0),

@@ -142,6 +142,16 @@ pub fn own_grant(frame: &mut Frame<'_>, name: B256, consumer: Address) -> Result
     }))
 }
 
+/// Returns the latest expiry of the unreleased binding grants on a thing, or on a fleet and its instances.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn binding_expiry(frame: &mut Frame<'_>, name: B256) -> Result<Option<u64>> {
+    let thing = Thing::at(frame, name)?;
+    let locks = Locks::load(frame, &thing)?;
+    Ok(locks.own_expiry().max(locks.instances_expiry()))
+}
+
 /// What can end a grant before its expiry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum GrantKind {

@@ -87,7 +87,7 @@ mod wheel;
 pub use corrections::{changed_corrections, correction, has_accepted_correction};
 pub use description::check as check_description;
 pub use expected::{ExpectedSignature, PendingCall, expected_signatures};
-pub use grants::{GrantRecord, own_grant};
+pub use grants::{GrantRecord, binding_expiry, own_grant};
 pub(crate) use options::latest_generation;
 pub use queries::{
     KeyRecord, RequestRecord, ThingRecord, any_urgent, delivery, described_at, failed_firings, fleet_of, funded_calls,

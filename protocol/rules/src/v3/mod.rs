@@ -41,6 +41,7 @@ pub(crate) const RULES: Rules = Rules {
         uncut_numbers: false,
         content_excerpts: false,
         growing_tables: false,
+        continued_mappings: false,
     },
     limits: Limits {
         page_entries_max: 256,

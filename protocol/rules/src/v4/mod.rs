@@ -22,6 +22,7 @@ pub(crate) const RULES: Rules = Rules {
         uncut_numbers: true,
         content_excerpts: true,
         growing_tables: true,
+        continued_mappings: true,
     },
     limits: Limits {
         pending_firings_default: u32::MAX,

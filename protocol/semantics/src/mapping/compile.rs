@@ -214,7 +214,7 @@ fn signature(members: Members<'_>, name: &str) -> Result<Signature, Error> {
 }
 
 /// Returns the names of all fields in a layout.
-fn fields(layout: &Layout) -> Vec<String> {
+pub(super) fn fields(layout: &Layout) -> Vec<String> {
     fn collect(items: &[LayoutItem], found: &mut Vec<String>) {
         for item in items {
             match item {

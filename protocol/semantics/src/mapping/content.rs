@@ -26,7 +26,7 @@ pub(crate) struct Content {
     pub(crate) encoding: Encoding,
     pub(crate) each: Option<Path>,
     /// The selector of the LoRaWAN port, which is prepended to the payload if the inner layout expects it.
-    port: Option<Selector>,
+    pub(super) port: Option<Selector>,
     pub(crate) setting: Setting,
     pub(crate) required: bool,
     pub(crate) mapping: Mapping,

@@ -15,6 +15,7 @@ mod compile;
 mod condition;
 mod conflict;
 mod content;
+mod continuation;
 mod decoded;
 mod document;
 mod event_time;

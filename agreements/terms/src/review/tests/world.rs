@@ -228,6 +228,10 @@ pub(super) fn document(program: &str, model: &str) -> Rc<MappingDocument> {
 }
 
 impl Chain for World {
+    fn continues(&self, _: B256, _: B256) -> Result<bool, OfferError> {
+        Ok(false)
+    }
+
     fn now(&self) -> u64 {
         NOW
     }

@@ -15,7 +15,7 @@ pub(super) fn record(chain: &mut Recorder) {
 }
 
 /// Returns a funded contract that has no triggers yet, and a thing that it may watch.
-fn watcher(chain: &mut Recorder, id: &str) -> (Actor, B256) {
+pub(super) fn watcher(chain: &mut Recorder, id: &str) -> (Actor, B256) {
     let contract = OWNER.through(chain.deploy(OWNER, &consumer_code(THINGS_ADDRESS)));
     let thing = sensor(chain, id);
     chain.send(OWNER, grant(thing, contract));

@@ -1,18 +1,22 @@
 //! Tables and models that grow, large blocks of IPFS files, and numbers with a decimal comma.
 use super::{
-    devices::{Telemetry, define_mapping, property},
+    deliveries::watcher,
+    devices::{Telemetry, define_mapping, message, property},
+    triggers::{create, published},
     *,
 };
 use pervade_attestation::{Codec, ContentId, CountingMeter, HashFunction, shorten_proof};
 use pervade_contracts::{
     IContractDatabase::*,
     ISemantics::{self, Format, ValueKind},
+    IThings,
 };
 
 pub(super) fn record(chain: &mut Recorder) {
     tables(chain);
     large_blocks(chain);
     models(chain);
+    continuations(chain);
 }
 
 fn tables(chain: &mut Recorder) {
@@ -100,4 +104,24 @@ fn models(chain: &mut Recorder) {
         chain.send(OTHER, ISemantics::latestCall { source, subject, model, property: keccak256(iri) });
     }
     chain.block();
+}
+
+/// A trigger names a mapping. Of the two on the grown model, only the first continues it.
+fn continuations(chain: &mut Recorder) {
+    let base = Telemetry::define(chain).model;
+    let added = vec![property("urn:added", ValueKind::Number)];
+    let grown = chain.get(OTHER, ISemantics::extendModelCall { base, added });
+    let program =
+        |first: &str, more: &str| format!(r#"{{"observations":[{{"property":"urn:t","value":"{first}"}}{more}]}}"#);
+    let named = define_mapping(chain, base, Format::Json, &program("$.t", ""));
+    let (owner, thing) = watcher(chain, "urn:continued");
+    create(chain, owner, IThings::Trigger { mappingId: named, ..published(thing) });
+
+    for first in ["$.t", "$.a"] {
+        let program = program(first, r#",{"property":"urn:added","value":"$.a"}"#);
+        let mapping = define_mapping(chain, grown, Format::Json, &program);
+        let messages = [r#"{"t":1,"a":2}"#, r#"{"t":3,"a":4}"#].map(|payload| message(chain, thing, mapping, payload));
+        chain.send(GATEWAYS[0], IThings::publishBatchCall { messages: messages.to_vec() });
+        chain.blocks(2);
+    }
 }

@@ -34,6 +34,11 @@ impl Decoder {
         self.mapping.model()
     }
 
+    /// Returns whether the mapping only adds the rules of new properties to `earlier`.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        self.mapping.compiled().continues(earlier.mapping.compiled())
+    }
+
     /// Returns an upper bound on the memory of the mapping, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.mapping.compiled().memory_bytes()

@@ -97,6 +97,16 @@ pub(super) fn follows_latest_value(config: &Trigger) -> bool {
         && config.endTime == 0
 }
 
+/// Returns whether another mapping than the trigger's can be a continuation of it, given that mapping's model.
+pub(super) fn may_continue(
+    rules: &Rules,
+    config: &Trigger,
+    mapping: B256,
+    model: &crate::semantics::ModelLineage,
+) -> bool {
+    !model.earlier.is_empty() && !passes(config.mappingId, mapping) && rules.features.continued_mappings
+}
+
 /// Returns whether a message passes the filters that apply to all of its readings.
 pub(super) fn accepts(config: &Trigger, trust_level: TrustLevel, mapping: B256, model: B256) -> bool {
     trust_level as u8 >= config.minTrustLevel as u8

@@ -2,7 +2,7 @@
 use super::{definition, kinds::Reading, list::Watched, record::Trigger};
 use crate::{
     Frame,
-    semantics::{self, ModelLineage},
+    semantics::{self, PayloadDecoder, continuations},
     things::{
         IThings::Firing, Result, TrustLevel, entry::Thing, grants::WATCH_BIT, observations::RecordedObservations,
     },
@@ -32,7 +32,7 @@ pub(in crate::things) struct AcceptedMessage {
 /// An accepted message with its readings, in the order of the payload.
 pub(super) struct Message {
     pub(super) header: AcceptedMessage,
-    model: ModelLineage,
+    decoder: Option<PayloadDecoder>,
     pub(super) readings: Vec<Reading>,
     observations: Vec<Observation>,
     /// The result of [`Self::as_reading`].
@@ -51,7 +51,7 @@ impl Inbox {
         }
         self.0.push(Message {
             header,
-            model: recorded.as_ref().map(|recorded| recorded.decoded.decoder.model().clone()).unwrap_or_default(),
+            decoder: recorded.as_ref().map(|recorded| recorded.decoded.decoder.clone()),
             observations: recorded.as_ref().map(|it| it.decoded.payload.observations.clone()).unwrap_or_default(),
             readings: recorded.map(|it| readings_of(it, header.trust_level == TrustLevel::Device)).unwrap_or_default(),
             whole: OnceCell::new(),
@@ -131,14 +131,26 @@ fn lists_of(message: &AcceptedMessage) -> impl Iterator<Item = Watched> {
 
 impl Message {
     /// Returns whether the message passes the filters that apply to all of its readings.
-    pub(super) fn is_for(&self, frame: &mut Frame<'_>, trigger: &Trigger) -> Result<bool> {
+    ///
+    /// Returns `None` if it has had to compare two mappings, which takes the gas of a whole step. The next call decides.
+    pub(super) fn is_for(&self, frame: &mut Frame<'_>, trigger: &Trigger) -> Result<Option<bool>> {
         let header = &self.header;
         let config = &trigger.config;
-        let matches =
-            definition::accepts(config, header.trust_level, header.mapping, self.model.seen_from(config.model));
+        let mut mapping = header.mapping;
+        if let Some(decoder) = &self.decoder
+            && definition::may_continue(frame.rules(), config, mapping, decoder.model())
+        {
+            match continuations::known(frame, mapping, config.mappingId)? {
+                Some(true) => mapping = config.mappingId,
+                Some(false) => {}
+                None => return continuations::compare(frame, mapping, decoder, config.mappingId).map(|()| None),
+            }
+        }
+        let model = self.decoder.as_ref().map(|decoder| decoder.model().seen_from(config.model)).unwrap_or_default();
+        let matches = definition::accepts(config, header.trust_level, mapping, model);
         // The grant on the trigger's own thing or fleet has been checked once for the whole call.
         let may_be_denied = header.thing.fleet() == Some(config.thing) && header.thing.has_own_grants();
-        Ok(matches && (!may_be_denied || header.thing.allows(frame, trigger.owner, WATCH_BIT)?))
+        Ok(Some(matches && (!may_be_denied || header.thing.allows(frame, trigger.owner, WATCH_BIT)?)))
     }
 
     /// Returns the reading that stands for the whole message.

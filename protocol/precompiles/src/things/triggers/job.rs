@@ -98,10 +98,14 @@ impl<'a> Job<'a> {
             self.search = step::evaluate(frame, &mut self.trigger, &mut self.batch, message.header.name, reading)?;
             return self.advance(frame, message, rest);
         }
-        let Some((_, message)) = self.messages.pop_first() else {
+        let Some((position, message)) = self.messages.pop_first() else {
             return self.batch.next_notice().map_or(Ok(()), |notice| self.trigger.fire(frame, &notice));
         };
-        if !message.is_for(frame, &self.trigger)? {
+        let Some(is_watched) = message.is_for(frame, &self.trigger)? else {
+            self.messages.insert(position, message);
+            return Ok(());
+        };
+        if !is_watched {
             return Ok(());
         }
         if !definition::matches_messages(&self.trigger.config) {

@@ -1,5 +1,8 @@
 //! Holds the public and private queries, the archive and PostgreSQL to one model under random corrections.
-use super::{agreements::archive, *};
+use super::{
+    agreements::{archive, with_reader_as_party},
+    *,
+};
 use pervade_archiver::ReadingQuery;
 use pervade_contracts::IThings;
 use pervade_rpc_types::{Correction, CorrectionStatus, TrustLevel};
@@ -45,11 +48,19 @@ impl Fixture {
         self.corrections(json!({})).await[known..].iter().map(|it| it.id.to()).collect()
     }
 
-    /// Defines another mapping for the fixture's model, and returns its ID.
-    pub(super) async fn define_mapping(&self, program: &str) -> B256 {
+    /// Returns the model of the fixture's mapping.
+    pub(super) async fn model(&self) -> B256 {
         let data = hex::encode_prefixed(ISemantics::mappingOfCall { mappingId: self.mapping }.abi_encode());
         let returned = self.node.call("eth_call", json!([{"to": SEMANTICS_ADDRESS, "data": data}, "latest"])).await;
-        let model = B256::from_slice(&hex::decode(returned.as_str().unwrap()).unwrap()[..32]);
+        B256::from_slice(&hex::decode(returned.as_str().unwrap()).unwrap()[..32])
+    }
+
+    /// Defines another mapping for the fixture's model, and returns its ID.
+    pub(super) async fn define_mapping(&self, program: &str) -> B256 {
+        self.define_mapping_of(self.model().await, program).await
+    }
+
+    pub(super) async fn define_mapping_of(&self, model: B256, program: &str) -> B256 {
         let program = program.as_bytes().to_vec().into();
         let mapping = ISemantics::defineMappingCall { model, format: ISemantics::Format::Json, program };
         self.send_as(&signer(), SEMANTICS_ADDRESS, &mapping).await;
@@ -62,7 +73,7 @@ impl Fixture {
         }
     }
 
-    async fn corrections(&self, filter: Value) -> Vec<Correction> {
+    pub(super) async fn corrections(&self, filter: Value) -> Vec<Correction> {
         serde_json::from_value(self.node.call("pervade_getCorrections", json!([filter])).await).unwrap()
     }
 
@@ -264,6 +275,7 @@ impl Run<'_> {
 
 async fn run(member: u32, seed: u64, server: Option<&postgres::Postgres>) {
     let (fixture, model) = run_random_history(member, seed).await;
+    let fixture = with_reader_as_party(fixture).await;
     let random = StdRng::seed_from_u64(seed);
     let mut run = Run { fixture, model, marked: Vec::new(), random, directory: tempfile::tempdir().unwrap(), server };
     let mut changes = Vec::new();
@@ -321,9 +333,8 @@ async fn slow_schema_without_corrections_gains_them_with_the_first_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_member_sees_the_marked_original_until_it_accepts() {
-    let mut fixture = Fixture::with_twins(READER).await;
-    read_during(&fixture, &ALWAYS).await;
+async fn another_party_sees_the_marked_original_until_it_accepts() {
+    let mut fixture = with_reader_as_party(Fixture::with_twins(READER).await).await;
     fixture.deliver(&[Report::valid(1, 2, [START_MS; 2])]).await;
     let ids = fixture.invalidate(Some(1), keccak256("urn:t"), &(START_MS..START_MS + 1)).await;
 
@@ -378,4 +389,28 @@ async fn aggregates_keep_the_sensors_of_a_device_apart() {
         assert_eq!(means(false).await, [json!(["-20.000000", false]), json!(["80.000000", true])]);
         assert_eq!(means(true).await, [json!(["30.000000", false])]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn private_backlog_is_marked_unless_its_payload_has_a_time() {
+    let mut fixture = Fixture::with_twins(OWNER).await;
+    let mut program: Value = MAPPING.parse().unwrap();
+    program["observations"][0].as_object_mut().unwrap().remove("time").unwrap();
+    fixture.mapping = fixture.define_mapping(&program.to_string()).await;
+    let mut messages =
+        Vec::from_iter([1, 2].map(|value| fixture.private_message(&Report::valid(1, value, [START_MS; 2]))));
+    messages[0].message.is_backlog = true;
+    fixture.commit_messages(messages, MessageDates::date).await;
+
+    use pervade_rpc_types::TimeSource::{Backlog, Message, Payload};
+    let found = fixture.readings(OBSERVATIONS, fixture.tag(1), &ALWAYS, json!({})).await;
+    assert_eq!(Vec::from_iter(found.iter().map(|it| it.time_source)), [Backlog, Payload, Message, Payload]);
+
+    // The commitment binds the mark.
+    let bundles = fixture.bundles(fixture.tag(1), &ALWAYS).await;
+    assert_eq!(fixture.verified(&bundles).unwrap().0.len(), found.len());
+    let unmarked = json!(bundles).to_string().replace(r#""isBacklog":true"#, r#""isBacklog":false"#);
+    assert!(
+        fixture.verified(&serde_json::from_str::<Vec<pervade_rpc_types::ProofBundle>>(&unmarked).unwrap()).is_err()
+    );
 }

@@ -110,8 +110,19 @@ async fn delivered(fixture: &Fixture, cursor: &mut String) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_members_sink_gets_the_new_values_once_and_only_after_it_accepts() {
+async fn sink_of_a_member_that_is_no_party_gets_the_new_values_at_once_and_only_once() {
     let (fixture, corrected) = after_renaming(READER).await;
+    let ids = fixture.decode_again(Some(1), corrected, &(START_MS..START_MS + 4)).await;
+    let mut cursor = EventId::start_of(1).to_string();
+    assert_eq!(delivered(&fixture, &mut cursor).await.len(), 2 * 8);
+    fixture.accept(ids[0]).await;
+    assert_eq!(delivered(&fixture, &mut cursor).await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_partys_sink_gets_the_new_values_once_and_only_after_it_accepts() {
+    let (fixture, corrected) = after_renaming(READER).await;
+    let fixture = super::agreements::with_reader_as_party(fixture).await;
     let ids = fixture.decode_again(Some(1), corrected, &(START_MS..START_MS + 4)).await;
     let mut cursor = EventId::start_of(1).to_string();
     for &id in &ids {

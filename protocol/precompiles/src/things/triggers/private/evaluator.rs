@@ -2,11 +2,13 @@
 use super::{load, suspensions, with_tags};
 use crate::{
     Frame, PrecompileCall, PrecompileError, PrecompileHost,
+    semantics::is_defined,
     things::{
         IThings::{Firing, FiringKind, TriggerKind},
         Result, TrustLevel,
         entry::Thing,
         grants::WATCH_BIT,
+        private::Decoder,
         triggers::{
             batch::Batch,
             definition,
@@ -35,7 +37,7 @@ use std::{
 pub struct PrivateMessage<'a> {
     /// The tag of the device.
     pub device: B256,
-    /// The mapping, or zero.
+    /// The result of [`Evaluator::mapping_of`], or zero.
     pub mapping: B256,
     /// The mapping's model, or zero.
     pub model: B256,
@@ -53,6 +55,8 @@ type Watched = [B256; 2];
 pub struct Evaluator {
     /// The trigger as if its devices were public things.
     trigger: Trigger,
+    /// The mapping that the trigger names, if it is defined.
+    named: Option<Decoder>,
     slots: Slots,
     monitors: BTreeMap<Watched, Monitor>,
     /// The timers of a `Silence` or `Geofence` trigger, by their Unix second.
@@ -70,7 +74,10 @@ impl Evaluator {
         trigger.config = with_tags(&private.config, &private.reporting);
         trigger.awaits_first_reading =
             private.config.kind == TriggerKind::Silence && !private.reporting.device.is_zero();
+        let mapping = trigger.config.mappingId;
+        let named = is_defined(frame, mapping)?.then(|| Decoder::load(frame, mapping)).transpose()?;
         let mut new = Self {
+            named,
             suspensions: suspensions(frame, &trigger)?,
             trigger,
             slots: Slots::default(),
@@ -100,8 +107,14 @@ impl Evaluator {
     }
 
     /// Returns the model that a message counts as for this trigger, which may name an earlier revision.
-    pub fn model_of(&self, decoder: &crate::things::private::Decoder) -> B256 {
+    pub fn model_of(&self, decoder: &Decoder) -> B256 {
         decoder.model().seen_from(self.trigger.config.model)
+    }
+
+    /// Returns the mapping that a message with the mapping `id` counts as: the trigger's own if `decoder` continues that.
+    pub fn mapping_of(&self, id: B256, decoder: &Decoder) -> B256 {
+        let is_continued = self.named.as_ref().is_some_and(|named| decoder.continues(named));
+        if is_continued { self.trigger.config.mappingId } else { id }
     }
 
     /// Returns the last suspension that has started by a Unix second.

@@ -107,3 +107,19 @@ fn a_revision_only_adds_properties_and_leaves_its_base_alone() {
     }
     world.semantics(&ISemantics::extendModelCall { base, added: many(62) }).unwrap();
 }
+
+#[test]
+fn a_trigger_with_a_mapping_takes_only_the_mappings_that_continue_it() {
+    let mut world = World::new();
+    let first = world.model;
+    world.measure(first, &[(TEMPERATURE, 2)]);
+    world.create(IThings::Trigger { mappingId: world.mapping, ..world.on_temperature(TriggerKind::Threshold) });
+    let second = world.extend(first, number(HUMIDITY, 0));
+
+    // The control takes the temperature from another place in the payload. The second round finds both results stored.
+    for _ in 0..2 {
+        assert_eq!(world.measure(second, &[(HUMIDITY, 40), (TEMPERATURE, 21)]), 0);
+        assert_eq!(world.measure(second, &[(TEMPERATURE, 21), (HUMIDITY, 40)]), 1);
+        world.measure(first, &[(TEMPERATURE, 2)]);
+    }
+}

@@ -8,7 +8,7 @@ use pervade_contracts::{
 };
 use pervade_rpc_types::{AgreementAction, AgreementBill, AgreementDetails, AgreementReview, PreparedTransaction};
 
-const TERMS: &str = include_str!("../../../../../../tests/contracts/SumTerms.hex");
+pub(super) const TERMS: &str = include_str!("../../../../../../tests/contracts/SumTerms.hex");
 /// The start of the year 2100. The stages that a node shows depend on the host's clock unless the chain is ahead of it.
 pub(super) const FUTURE: u64 = 4_102_444_800;
 pub(super) const PUBLIC: usize = 0;
@@ -47,7 +47,7 @@ impl Market {
         Self::on(Fixture::add_twins(fixture).await, start, hex::decode(TERMS.trim()).unwrap()).await
     }
 
-    async fn on(fixture: Fixture, start: u64, code: Vec<u8>) -> Self {
+    pub(super) async fn on(fixture: Fixture, start: u64, code: Vec<u8>) -> Self {
         let hash =
             Terms::from_creation_code(code.clone().into(), pervade_contracts::Rules::LATEST).unwrap().code_hash();
         let receipt = fixture.transact(&signer(), TxKind::Create, U256::ZERO, code).await;

@@ -1,5 +1,6 @@
 //! A node bills exactly the committed readings of public and private devices, or says what it lacks.
 pub(super) mod archive;
+mod corrected;
 mod invoices;
 mod life_cycle;
 mod market;
@@ -16,6 +17,57 @@ use market::{FUTURE, Market, PRIVATE, PUBLIC, confidential};
 use pervade_agreements::{AgreementError, Evaluation, EvaluationOptions, SharedRecord};
 use pervade_contracts::{IAgreements, IThings};
 use pervade_rpc_types::{PeriodStage, SeriesGap};
+
+/// Makes the reader's member the customer of agreements on all twins, which cover all times.
+pub(super) async fn with_reader_as_party(fixture: Fixture) -> Fixture {
+    let start = fixture.now_ms() / 1_000 + 10;
+    let market = Market::on(fixture, start, hex::decode(market::TERMS.trim()).unwrap()).await;
+    for path in [PUBLIC, PRIVATE] {
+        market.agree(path, &DEVICES, |offer| offer.timing.boundaries = vec![1, ALWAYS.end / 1_000]).await;
+    }
+    market.fixture
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bills_continue_with_a_mapping_that_only_adds_a_property() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    let ids = [market.agree(PUBLIC, &DEVICES, |_| ()).await, market.agree(PRIVATE, &DEVICES, |_| ()).await];
+    market.wait_until(61);
+    let base = market.fixture.model().await;
+    let property = keccak256("urn:p");
+    let kind = ISemantics::ValueKind::Number;
+    let [minimum, maximum] = [alloy_primitives::I256::MIN, alloy_primitives::I256::MAX];
+    let added = ISemantics::Property {
+        property,
+        iri: "urn:p".into(),
+        kind,
+        unit: String::new(),
+        exponent: 0,
+        minimum,
+        maximum,
+    };
+    let extend = ISemantics::extendModelCall { base, added: vec![added] };
+    let receipt =
+        market.fixture.transact(&signer(), TxKind::Call(SEMANTICS_ADDRESS), U256::ZERO, extend.abi_encode()).await;
+    let grown = receipt["logs"][0]["topics"][1].as_str().unwrap().parse().unwrap();
+
+    let mut continued: Value = MAPPING.parse().unwrap();
+    continued["observations"].as_array_mut().unwrap().push(json!({"property": "urn:p", "value": "$.h"}));
+    // The control is on the same revision, but scales the billed property.
+    let mut scaled = continued.clone();
+    scaled["observations"][0]["scale"] = json!(10);
+    let mut mappings = vec![market.fixture.mapping];
+    for program in [continued, scaled] {
+        mappings.push(market.fixture.define_mapping_of(grown, &program.to_string()).await);
+    }
+    for (mapping, values) in mappings.into_iter().zip([[0, 1], [2, 3], [4, 5]]) {
+        market.fixture.mapping = mapping;
+        for device in DEVICES {
+            market.deliver(device, values).await;
+        }
+    }
+    assert_eq!(ids.map(|id| market.amounts(id)), [(2 * (1 + 2 + 3), 0); 2]);
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_paths_bill_the_same_and_late_readings_change_no_decided_bill() {
