@@ -186,7 +186,7 @@ impl Teller<'_> {
                     [] => sentence!("withdrew its proposal for the held amount of period {}", number),
                     [share] => {
                         sentence!(
-                            "proposed to pay {} of the held amount of period {}",
+                            "proposed that {} of the held amount of period {} be paid",
                             say::percent(&format_percent(share)),
                             number
                         )
