@@ -211,7 +211,8 @@ impl Overview<'_> {
         }
         let now = agreement.now();
         for pending in agreement.pending.iter().filter(|it| !it.has_expired(now) && it.applies_to(agreement)) {
-            let awaited = BTreeSet::from_iter(agreement.awaited_by(engine, &pending.offer)?);
+            let Some(awaited) = agreement.still_awaited_by(engine, &pending.offer)? else { continue };
+            let awaited = BTreeSet::from_iter(awaited);
             let has_objection =
                 awaited.contains(&acceptor(&pending.offer)) && has_objection(engine, agreement, pending)?;
             let amendment = self.amendment(pending.hash, &pending.offer, deadline)?;

@@ -33,7 +33,7 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
 
     let mut all = Vec::new();
     if is_open && pending.is_published {
-        let awaited = agreement.awaited_by(actor.engine, offer)?;
+        let Some(awaited) = agreement.still_awaited_by(actor.engine, offer)? else { return Ok(Vec::new()) };
         let absent = actor.other_party(offer.proposer);
         let is_asked = actor.account == offer.referee && awaited.contains(&absent);
         if is_asked && is_open_to_referee(actor.engine, agreement, pending, actor.has_private_role)? {
@@ -51,7 +51,7 @@ pub(super) fn on_amendment(actor: &Actor<'_>, pending: &Pending) -> Result<Vec<A
         Some(party) if party == offer.proposer => Some(sentence!("Withdraw the proposed {}", kind)),
         Some(party)
             if has_objection(actor.engine, agreement, pending)?
-                && agreement.awaited_by(actor.engine, offer)?.contains(&party) =>
+                && agreement.still_awaited_by(actor.engine, offer)?.is_none_or(|it| it.contains(&party)) =>
         {
             None
         }

@@ -450,6 +450,17 @@ impl Agreement {
         contract(engine, &IAgreements::awaitedCall { offer: offer.clone() })
     }
 
+    /// Like [`Self::awaited_by`], but returns `None` if a later block has replaced or cleared the offer.
+    ///
+    /// The view runs on the latest state, and reverts for such an offer. That must not fail a query of the agreement.
+    pub fn still_awaited_by(&self, engine: &Agreements, offer: &Offer) -> Result<Option<Vec<Address>>> {
+        let awaited = self.awaited_by(engine, offer);
+        if matches!(awaited, Err(AgreementError::Invalid(_))) && Head::new(engine)?.header.number != self.block {
+            return Ok(None);
+        }
+        awaited.map(Some)
+    }
+
     /// Returns the shares that each party proposes for a held amount.
     pub(crate) fn proposed_shares(&self, engine: &Agreements, period: u16) -> Result<BTreeMap<Address, Vec<u16>>> {
         let latest = self.proposals_for(engine, period)?.into_iter();

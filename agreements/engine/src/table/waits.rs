@@ -93,7 +93,7 @@ impl Wait {
         let parties = [offer.supplier, offer.customer];
         let times = 0..offer.timing.expiry.saturating_add(1);
         let wait = |account, kind| Self::new(agreement, offer, account, kind, times.clone());
-        let awaited = agreement.awaited_by(engine, offer)?;
+        let Some(awaited) = agreement.still_awaited_by(engine, offer)? else { return Ok(Vec::new()) };
         if awaited.is_empty() {
             return Ok(parties.map(|party| wait(party, ActionKind::Proceed)).into());
         }

@@ -174,3 +174,17 @@ async fn a_payment_reference_is_published_only_with_consent() {
     let action: serde_json::Value = market.call("pervade_prepareAgreementAction", payment(true)).await;
     assert!(action["transactions"][0]["data"].as_str().unwrap().contains(&hex::encode("Rent Doe")));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proposal_that_is_replaced_during_a_query_waits_for_no_one() {
+    let (market, id) = invoiced(|_| ()).await;
+    let engine = &market.fixture.node.rpc.agreements;
+    market.propose(&signer(), id, json!({"corrects": 0, "amount": "-2.00"})).await;
+    let earlier = market.get(id);
+    let offer = &*earlier.pending[0].offer;
+    assert_eq!(earlier.still_awaited_by(engine, offer).unwrap(), Some(vec![offer.customer]));
+
+    market.propose(&signer(), id, json!({"corrects": 0, "amount": "-1.00"})).await;
+    assert!(earlier.awaited_by(engine, offer).is_err(), "the contract no longer knows the proposal");
+    assert_eq!(earlier.still_awaited_by(engine, offer).unwrap(), None);
+}
