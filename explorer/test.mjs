@@ -14,6 +14,7 @@ function load(path) {
 const { csvRow } = await load("src/csv.ts");
 const { difference, edited, edits } = await load("src/agreements/difference.ts");
 const { rounded } = await load("src/format.ts");
+const { limitLabels } = await load("src/limit-labels.ts");
 const { Notation } = await load("src/notation.ts");
 
 test("CSV cells are escaped as in Rust", () => {
@@ -25,6 +26,14 @@ test("only a reading with more decimal places than a sensor has is rounded", () 
   for (const value of [21.0625, 1234567.891, -0.0004, 0, 1e21]) assert.equal(rounded(value), value);
   // The inputs are 50 km/h in m/s, 41.3 °F and -0.5 °F in °C, a meter in kWh, and a trace.
   assert.deepEqual([13.888889, 5.166667, -18.055556, 123456.789012, 0.00001234567].map(rounded), [13.89, 5.17, -18.06, 123456.79, 0.0000123]);
+});
+
+test("limits that are too close for their own labels share one above the highest", () => {
+  const limits = [{ value: 2, label: "Lowest" }, { value: 8, label: "Highest" }, { value: 0, label: "Freezing" }, { value: 8, label: "Highest" }];
+  const at = (pixelsPerDegree) => limitLabels(limits, (value) => 200 - value * pixelsPerDegree, String).map(({ value, text }) => `${value}: ${text}`);
+  assert.deepEqual(at(20), ["0: Freezing 0", "2: Lowest 2", "8: Highest 8"]);
+  assert.deepEqual(at(5), ["2: Limits 0, 2", "8: Highest 8"]);
+  assert.deepEqual(at(2), ["8: Limits 0, 2, 8"]);
 });
 
 // The spellings are those of the Unicode CLDR.

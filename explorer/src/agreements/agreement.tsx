@@ -14,6 +14,7 @@ import { Invoices } from "./bills";
 import { type AgreementDetails, type AgreementPeriod, type BillPage, day, isInsurance, isNonzero, money, sdk } from "./client";
 import { BeyondRights } from "./colleagues";
 import { History, Proposals } from "./history";
+import { LABELS } from "./labels";
 import { Status } from "./list";
 import { Review, Sections } from "./review";
 import { Steps } from "./steps";
@@ -94,7 +95,7 @@ function Progress({ details, user, device }: { details: AgreementDetails; user?:
         <Panel title="What happens next">
           <p><Sentence parts={nextStepParts} />{deadline < Infinity && ` The next deadline is ${clock.show(deadline)}.`}</p>
           {status === "offered" && (details.arbiter || details.referee) && <p class="note">Besides the parties, a named arbiter or referee must consent, and so must the account that owns a private device.</p>}
-          {started.some(({ stage, deadline }) => stage === "open" && !deadline) && <p class="note">The parties’ nodes send their statements by themselves. They wait for readings from after the period’s end, but no longer than the time to confirm a bill.</p>}
+          {started.some(({ stage, deadline }) => stage === "open" && !deadline) && <p class="note">The parties’ nodes send their statements by themselves. They wait until enough readings from after the period’s end have arrived, or else for the “{LABELS.responseTime}” in the terms.</p>}
           {canceled && <p class="notice">The agreement ends early, on {clock.show(canceled.start)}. The history below says why.</p>}
           {user && (status === "offered" || status === "active") && !actions.some(({ kind }) => kind === "amend" || kind === "decline") && <BeyondRights summary={details.summary} user={user} />}
           {user && <Steps details={details} user={user} actions={steps} bills={page.current?.bills} />}

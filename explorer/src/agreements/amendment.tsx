@@ -258,8 +258,8 @@ function NewAmendment({ details, user }: { details: AgreementDetails; user?: Use
   );
 }
 
-function TimeField({ field, name, label, required, help = "If it is empty, the change applies at once." }: FieldsProps & { name: "from" | "end"; label: string; required?: boolean; help?: string }) {
-  return <Input place={field(name)} label={label} type="datetime-local" required={required} help={`Time in ${useClock().zone}.${required ? "" : ` ${help}`}`} />;
+function TimeField({ field, name, label, required, help = required ? "" : "If it is empty, the change applies at once." }: FieldsProps & { name: "from" | "end"; label: string; required?: boolean; help?: string }) {
+  return <Input place={field(name)} label={label} type="datetime-local" required={required} help={`Time in ${useClock().zone}. ${help}`} />;
 }
 
 function ExpiryField({ field }: FieldsProps) {
@@ -347,15 +347,16 @@ function ReplacementFields(props: FieldsProps) {
 
 function PeriodField({ details, field, label, none, help }: FieldsProps & { label: string; none?: string; help?: string }) {
   const clock = useClock();
-  const periods = settledPeriods(details).map(({ index, start, end, due }): [string, string] => [String(index), `${clock.between(start, end)}: ${money(due, details.summary.currency)}`]);
-  return <Select place={field("period")} label={label} help={help} choices={none ? [["", none], ...periods] : periods} />;
+  const periods = settledPeriods(details).map(({ index, start, end, due }): [string, string] => [String(index), `Period ${index + 1}: ${money(due, details.summary.currency)}, ${clock.between(start, end)}`]);
+  return <div class="whole"><Select place={field("period")} label={label} help={help} choices={none ? [["", none], ...periods] : periods} /></div>;
 }
 
-function SumFields({ details: { summary, payees }, entries, field, label, required }: FieldsProps & { label: string; required?: boolean }) {
+function SumFields({ details: { summary, payees }, terms: { invoice }, entries, field, label, required }: FieldsProps & { label: string; required?: boolean }) {
   const [supplier, customer] = [summary.supplier, summary.customer].map(nameOf);
+  const vat = invoice ? (invoice.includesVat ? "With VAT, like the prices." : "Without VAT, like the prices.") : undefined;
   return (
     <>
-      <NumberInput place={field("amount")} label={`${label} (${summary.currency})`} required={required} placeholder={required ? undefined : "none"} />
+      <NumberInput place={field("amount")} label={`${label} (${summary.currency})`} help={vat} required={required} placeholder={required ? undefined : "none"} />
       {entries.amount?.startsWith("-") && <p class="whole">A negative amount is a credit, which {supplier}, the supplier, pays.</p>}
       {entries.amount && !entries.amount.startsWith("-") && <Select place={field("payer")} label="Who pays it" choices={[["customer", `${customer}, the customer`], ["supplier", `${supplier}, as a credit`]]} />}
       {entries.amount && payees.length > 1 && <Select place={field("payee")} label="Payee" required choices={[["", "Choose"], ...payees.map((one): [string, string] => [one.address, `${nameOf(one)} (${one.address})`])]} />}

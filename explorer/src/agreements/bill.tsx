@@ -1,8 +1,10 @@
 /** A bill, and the readings that explain it. Nothing here knows a particular template. */
 import { useMemo, useState } from "preact/hooks";
+import { keccak256, toHex } from "viem/utils";
 import { useClock } from "../clock";
 import { useAction } from "../components/action";
 import { Chart } from "../components/chart";
+import { CorrectionNotes, useCovering } from "../components/corrections";
 import { Badge, Empty, Panel, QueryView } from "../components/layout";
 import { RouteMap } from "../components/map";
 import { PriceKeyForm, needsKey } from "../components/private";
@@ -113,6 +115,8 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
     limits: series.limits.map(({ label, value }) => ({ label, value: +value, fromMs: 0, toMs: Infinity })),
     gaps: gaps.map(({ from, to }): [number, number] => [from * 1000, to * 1000]),
   }), [series]);
+  const iri = series.labelParts.find((part) => part.type === "property")?.iri;
+  const covering = useCovering(series.device, iri ? keccak256(toHex(iri)) : undefined, bill.start * 1000, bill.end * 1000);
   const changes = points.filter(({ value }, index) => value !== points[index - 1]?.value);
   return (
     <Panel title={label} more={<small>{plural(series.count, "reading")}</small>}>
@@ -128,6 +132,7 @@ function Source({ series, bill }: { series: BillSeries; bill: AgreementBill }) {
       )}
       {gaps.slice(0, LISTED_MAX).map(({ from, to }) => <p key={from} class="note gap">No readings for {span(to - from)}: {clock.between(from, to)}</p>)}
       {gaps.length > LISTED_MAX && <p class="note">Further gaps: {count(gaps.length - LISTED_MAX)}</p>}
+      <CorrectionNotes {...covering} consequence={() => "The bill uses the originals, and changes only if the parties correct it."} />
       {leftOut.map(({ reason, count }) => <p key={reason} class="notice">{plural(count, "reading")} did not count: {reason}</p>)}
     </Panel>
   );

@@ -12,10 +12,11 @@ const AGREEMENT_ROWS = 12;
 const PAYMENTS: Record<BillSummary["payment"], [string, Tone]> = { pending: ["Not final", "plain"], unpaid: ["Unpaid", "wait"], overdue: ["Overdue", "bad"], paid: ["Paid", "good"] };
 const FILES = { html: ["Printable", "html", "text/html"], ubl: ["E-invoice", "xml", "application/xml"], csv: ["CSV", "csv", "text/csv"] } as const;
 
-function subject({ period, version, start, end, timeZone }: BillSummary): string {
-  if (period === null) return "Fee";
+/** Several periods can lie in one day, so a row also has the number by which the steps and the history name its period. */
+function Subject({ bill: { period, version, start, end, timeZone } }: { bill: BillSummary }) {
+  if (period === null) return <>Fee</>;
   const days = Clock.of(timeZone).between(start, Math.max(start, end - 1), "day");
-  return version === null ? days : `Correction for ${days}`;
+  return <>{version === null ? days : `Correction for ${days}`} <small class="line">period {period + 1}</small></>;
 }
 
 function Document({ agreement, number }: { agreement: number; number: string }) {
@@ -86,7 +87,7 @@ const BILLS: Ledger<BillSummary> = {
   columns: [
     { title: "Agreement", sort: "title", cell: ({ agreement, title, orderReference }) => <><a class="typed" href={link("agreement", agreement)}>{title}</a> <small class="line">No. {agreement}{orderReference && <>, order <bdi class="typed">{orderReference}</bdi></>}</small></> },
     { title: "Other party", sort: "party", cell: (bill, company) => <Parties {...bill} company={company} /> },
-    { title: "Time", sort: "start", cell: subject },
+    { title: "Time", sort: "start", cell: (bill) => <Subject bill={bill} /> },
     ...MONEY_COLUMNS,
   ],
   csv: {
@@ -124,7 +125,7 @@ export function Invoices({ details: { summary, payees, invoicingPayees } }: { de
   const { query, isStale, pages } = usePages(BILLS, { agreement: summary.id }, AGREEMENT_ROWS);
   if (!query.value?.count) return null;
   const hasInvoices = !isInsurance(summary.template);
-  const first: Column<BillSummary> = { title: "For", cell: (bill) => <>{subject(bill)} {payees.length > 1 && <small class="line">to {nameOf(bill.supplier)}</small>}</> };
+  const first: Column<BillSummary> = { title: "For", cell: (bill) => <><Subject bill={bill} /> {payees.length > 1 && <small class="line">to {nameOf(bill.supplier)}</small>}</> };
   const columns = [first, ...MONEY_COLUMNS.filter(({ title }) => hasInvoices || title !== "Invoice")];
   return (
     <Panel title={hasInvoices ? "Invoices and payments" : "Payments"}>

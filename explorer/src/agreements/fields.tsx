@@ -152,11 +152,13 @@ export function Parameter({ field, place, currency, isNeeded = true }: { field: 
     return kind === "money" || kind === "number" ? <NumberInput {...props} isAngle={unit === "°"} /> : <Input {...props} />;
   }
   const [element, values] = [fields[0], listOf(place)];
+  // Users come for the prices, so the assumptions about the device come last.
+  const members = fields.toSorted((one, other) => Number(one.isAssumption) - Number(other.isAssumption));
   return (
     <fieldset class="grid">
       <legend>{label}</legend>
       {help && <small class="whole">{help}</small>}
-      {kind === "group" ? fields.map((member) => <Parameter key={member.name} field={{ ...member, isAssumption: member.isAssumption && !field.isAssumption }} place={at(place, member.name)} currency={currency} isNeeded={required} />) : element && (
+      {kind === "group" ? members.map((member) => <Parameter key={member.name} field={{ ...member, isAssumption: member.isAssumption && !field.isAssumption }} place={at(place, member.name)} currency={currency} isNeeded={required} />) : element && (
         <>
           {values.map((_, index) => (
             <div key={index} class="whole entry">

@@ -137,7 +137,7 @@ function Units({ form, place, sources }: { form: TermsForm; place: Place; source
   return (
     <>
       {leavesOf(form.fields).filter(([, { kind, unit }]) => kind === "number" && !unit).map(([path, { label }]) => (
-        <Labeled key={path} label={`${label} is`}>
+        <Labeled key={path} label={`${label} is`} help="A whole number reaches the terms unchanged. Terms count money in its smallest unit, so 250 would be 250 cents.">
           {(attributes) => <select {...attributes} value={String(at(place, path).value ?? "")} onChange={(event) => at(place, path).set(event.currentTarget.value)}>{choices.map(([value, text]) => <option key={value} value={value}>{text}</option>)}</select>}
         </Labeled>
       ))}

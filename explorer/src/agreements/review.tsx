@@ -101,6 +101,7 @@ function Decision({ load, sign, label, forms, children }: ReviewProps & { forms:
               <input type="checkbox" name={code} checked={accepted.includes(code)} disabled={isBusy || isRunning} onChange={() => toggle(code)} />
               <span>{own.map(({ message, messageParts }) => <span key={message} class="line">{show(messageParts)}</span>)}</span>
             </label>
+            {code === "unknown-mapping" && <small>A mapping turns a device’s messages into readings. You can read it below, under “Whom you must trust”.</small>}
             {[...new Set(own.flatMap((finding) => finding.trust ?? []))].map((subject) => (
               <p key={subject} class="actions">
                 <button type="button" class="small" disabled={isBusy || isRunning} onClick={() => trust(subject)}>Trust {shorten(subject)} from now on</button>

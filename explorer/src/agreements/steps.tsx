@@ -34,7 +34,9 @@ export function Steps({ details, user, actions, bills = [] }: { details: Agreeme
   const isRoutine = ({ kind, isAwaited }: AgreementAction) => !isAwaited && (kind === "proceed" || (kind === "withdraw" && details.summary.isOnAccount));
   const needsNoPayment = (action: AgreementAction) => action.kind === "recordPayment" && billsOf(action, bills).length > 0 && billsOf(action, bills).every(isSetOff);
   const isMinor = (action: AgreementAction) => isRoutine(action) || needsNoPayment(action);
-  const steps = (minor: boolean) => actions.filter((action) => isMinor(action) === minor).map((action) => <Step key={[action.kind, action.period, action.version, action.offerHash].join()} {...{ details, action, user, bills, take }} />);
+  // Ending the agreement is always possible, and must not stand before the steps that are due.
+  const ordered = actions.toSorted((one, other) => Number(one.kind === "giveNotice") - Number(other.kind === "giveNotice"));
+  const steps = (minor: boolean) => ordered.filter((action) => isMinor(action) === minor).map((action) => <Step key={[action.kind, action.period, action.version, action.offerHash].join()} {...{ details, action, user, bills, take }} />);
   return (
     <>
       <fieldset class="stack" disabled={isRunning}>
@@ -119,7 +121,7 @@ function Share({ details: { summary, periods, referee, payees }, action, user, t
         <NumberInput
           place={{ value: typed, set: setTyped }}
           label={`Share for ${payee} (%)`}
-          help={isReferee ? "Your ruling is final." : "It is final once the other party agrees."}
+          help={`The rest is not paid. ${isReferee ? "Your ruling is final." : "The share is final once the other party agrees."}`}
           required
           check={(number) => (isValid(numberOf(number)) ? undefined : "Write a share from 0 to 100, with up to two decimal places.")}
         />
@@ -157,6 +159,7 @@ function Payment({ details: { summary }, action, bills, take }: StepProps) {
   const isRefund = !!bill?.amount?.startsWith("-");
   const isReduced = own.some((one) => isNonzero(one.setOff) && !isSetOff(one));
   const record = (setOff: boolean) => take({ kind: "recordPayment", agreement: summary.id, period: action.period ?? undefined, version: action.version ?? undefined, reference, reveal, setOff });
+  const others = `${isRefund ? "invoices" : "credit notes"} that are set off`;
   const verb = isRefund ? "has been refunded" : "has arrived";
   return (
     <details>
@@ -169,7 +172,7 @@ function Payment({ details: { summary }, action, bills, take }: StepProps) {
           <button type="submit" class="primary">{isReduced ? `The rest ${verb}` : `The money ${verb}`}</button>
           {isReduced && <button type="button" onClick={(event) => event.currentTarget.form?.reportValidity() && record(false)}>The whole total {verb}</button>}
         </div>
-        {isReduced && <small>The rest also settles what is set off. After the whole total, that is still to be paid {isRefund ? "by you" : "back"}.</small>}
+        {isReduced && <small>Recording the rest also closes the {others}. If the whole total {verb}, they stay open, and you still have to pay them.</small>}
       </form>
     </details>
   );

@@ -3,6 +3,7 @@ import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
 import { Clock, useClock } from "../clock";
 import { formatNumber, toDisplayUnit, unitSymbol } from "../format";
+import { limitLabels } from "../limit-labels";
 import type { Limit, Series } from "../series";
 
 type LimitLine = Omit<Limit, "comparison"> & { label?: string };
@@ -69,7 +70,7 @@ export function Chart(props: ChartProps) {
     };
   }, [unitSymbol(props.unit), clock]);
 
-  useEffect(() => plot.current?.setData(columns(props)), [props.series, props.limits]);
+  useEffect(() => plot.current?.setData(columns(props)), [props.series, props.limits, props.gaps?.join()]);
 
   const limits = visibleLimits(props).map(({ value }) => formatNumber(value, props.unit));
   return <div class="chart" ref={container} role="img" aria-label={`${props.label}${limits.length > 0 ? `. Limit: ${[...new Set(limits)].join(", ")}` : ""}`} />;
@@ -99,7 +100,9 @@ function timeLabels(ticks: number[], step: number, clock: Clock): string[] {
 function drawLimits(chart: uPlot, props: ChartProps): void {
   const { ctx, bbox: { left, top, width, height } } = chart;
   const x = (ms: number) => Math.min(left + width, Math.max(left, chart.valToPos(ms / 1000, "x", true)));
-  const [bad, pixel, labeled] = [color("--bad"), uPlot.pxRatio, new Map<number, { y: number; right: number }>()];
+  const y = (value: number) => chart.valToPos(toDisplayUnit(value, props.unit), "y", true);
+  const bad = color("--bad");
+  const pixel = uPlot.pxRatio;
   ctx.save();
   [ctx.fillStyle, ctx.globalAlpha] = [color("--wait"), 0.2];
   for (const [from, to] of props.gaps ?? []) ctx.fillRect(x(from), top, Math.max(pixel, x(to) - x(from)), height);
@@ -113,18 +116,15 @@ function drawLimits(chart: uPlot, props: ChartProps): void {
     ctx.fillText("Alarm", isLeft ? at + 6 * pixel : at - 6 * pixel - ctx.measureText("Alarm").width, top + height - 4 * pixel);
   }
   ctx.setLineDash([6 * pixel, 4 * pixel]);
-  for (const { value, fromMs, toMs, label = "Limit" } of visibleLimits(props)) {
-    const y = chart.valToPos(toDisplayUnit(value, props.unit), "y", true);
+  const limits = visibleLimits(props);
+  for (const { value, fromMs, toMs } of limits) {
     ctx.beginPath();
-    ctx.moveTo(x(fromMs), y);
-    ctx.lineTo(x(toMs), y);
+    ctx.moveTo(x(fromMs), y(value));
+    ctx.lineTo(x(toMs), y(value));
     ctx.stroke();
-    if (labeled.has(value)) continue;
-    const text = `${label} ${formatNumber(value, props.unit)}`;
-    // The labels of close limits stand side by side.
-    const start = Math.max(left, ...[...labeled.values()].filter((other) => Math.abs(other.y - y) < 13 * pixel).map(({ right }) => right)) + 6 * pixel;
-    ctx.fillText(text, start, y - 4 * pixel);
-    labeled.set(value, { y, right: start + ctx.measureText(text).width });
+  }
+  for (const { value, text } of limitLabels(limits, (limit) => y(limit) / pixel, (limit) => formatNumber(limit, props.unit))) {
+    ctx.fillText(text, left + 6 * pixel, y(value) - 4 * pixel, width - 6 * pixel);
   }
   ctx.restore();
 }

@@ -9,6 +9,7 @@ import { type Series, excursions, loadSeries } from "../series";
 import type { Hex, Observation, ObservationEntry } from "../types";
 import { Downloads } from "./action";
 import { Chart } from "./chart";
+import { type Correction, CorrectionNotes, useCovering } from "./corrections";
 import { Empty, Panel, QueryView } from "./layout";
 import { Thing } from "./names";
 import { PrunedHistory } from "./observations";
@@ -120,6 +121,11 @@ interface SeriesChartProps {
   onZoom: (from: number, to: number) => void;
 }
 
+function effectOnChart({ status, mappingId }: Correction): string {
+  if (status === "pending") return "The chart shows the originals until this node’s member accepts that.";
+  return mappingId ? "The chart shows the new values." : "The chart leaves them out.";
+}
+
 function SeriesChart({ source, observation, range, watched, alarm, onZoom }: SeriesChartProps) {
   const { subject, property, iri, unit, timeMs } = observation;
   const key = `${source} ${subject} ${property} ${typeof range === "object" ? JSON.stringify(range) : range}`;
@@ -129,27 +135,33 @@ function SeriesChart({ source, observation, range, watched, alarm, onZoom }: Ser
   const limits = triggers.value?.limits;
   const shaded = useMemo(() => (query.value && limits ? excursions(query.value, limits) : []), [query.value, limits]);
   const name = propertyName(iri, property);
+  const { from = 0, to = Infinity } = timesOf(range);
+  const covering = useCovering(source, property, from, to);
+  const corrected = <CorrectionNotes {...covering} consequence={effectOnChart} />;
+  // A line across invalid readings would claim values that no one has measured.
+  const invalid = covering.corrections.filter(({ status, mappingId }) => status === "applied" && !mappingId);
+  const gaps = invalid.map(({ fromTimeMs, toTimeMs }): [number, number] => [Number(fromTimeMs), Number(toTimeMs)]);
   return (
     <QueryView query={query}>
       {(series) => {
         const { points, retained, readings, intervalMs } = series;
         const pruned = <><PrunedHistory retained={retained && (timesOf(range).from ?? 0) < Number(retained.fromTimeMs) ? retained : null} /><Gaps gaps={series.gaps} /></>;
         const [first, last] = [points[0], points.at(-1)];
-        if (!first || !last) return <>{pruned}<Empty>No readings in this range. The latest one is from {dateTime(Number(timeMs))}.</Empty></>;
+        if (!first || !last) return <>{pruned}<Empty>No readings in this range. The latest one is from {dateTime(Number(timeMs))}.</Empty>{corrected}</>;
         const [min, max] = [Math.min(...points.map((point) => point.min)), Math.max(...points.map((point) => point.max))];
         const extremes = min === max ? formatReading(min, unit) : `${formatReading(min, unit)} to ${formatReading(max, unit)}`;
-        const { from = 0, to = Infinity } = timesOf(range);
         const markMs = alarm && alarm.timeMs >= from && alarm.timeMs <= to ? alarm.timeMs : undefined;
         const seconds = Math.round(shaded.reduce((sum, [from, to]) => sum + to - from, 0) / 1000);
         return (
           <>
             {pruned}
-            <Chart series={series} markMs={markMs} limits={limits} shaded={shaded} unit={unit} label={`${name} from ${dateTime(first.timeMs)} to ${dateTime(last.timeMs)}: ${extremes}`} onRange={onZoom} />
+            <Chart series={series} gaps={gaps} markMs={markMs} limits={limits} shaded={shaded} unit={unit} label={`${name} from ${dateTime(first.timeMs)} to ${dateTime(last.timeMs)}: ${extremes}`} onRange={onZoom} />
             <p class="note summary">
               {shaded.length > 0 && <strong>{plural(shaded.length, "excursion")}{!intervalMs && seconds >= 60 && `, about ${span(60 * Math.round(seconds / 60))} beyond the limit`}. </strong>}
               {markMs !== undefined && `The vertical line marks the alarm of ${dateTime(markMs)}. `}
               {plural(readings, "reading")}, {extremes}. {intervalMs && `Each point is the mean and the range of ${span(intervalMs / 1000)}. `}Times are in {timeZone}. <span class="wide">Drag over the chart to zoom in.</span>
             </p>
+            {corrected}
             {triggers.value?.isTruncated && <p class="note">The limits are those of the newest {count(TRIGGERS_MAX)} triggers. Open an alarm to see the limit of an older one.</p>}
             {triggers.error && <p class="note">The limits could not be loaded: {triggers.error.message}</p>}
             <Table series={series} unit={unit} name={name} />

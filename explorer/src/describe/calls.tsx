@@ -36,6 +36,10 @@ const THINGS_CALLS: CallDescriptions = {
   offerTransfer: ({ thing, to }) =>
     BigInt(to) === 0n ? <>Withdraws the offer of <Thing id={thing} /></> : <>Offers <Thing id={thing} /> to <Account address={to} /></>,
   acceptTransfer: ({ thing }) => <>Accepts the transfer of <Thing id={thing} /></>,
+  invalidateReadings: ({ thing, reason }) => <>Marks readings of <Thing id={thing} /> as invalid: <q>{reason}</q></>,
+  decodeAgain: ({ thing, reason }) => <>Has messages of <Thing id={thing} /> decoded again: <q>{reason}</q></>,
+  acceptCorrection: ({ id }) => <>Accepts correction {String(id)}</>,
+  withdrawCorrection: ({ id }) => <>Withdraws correction {String(id)}</>,
   retire: ({ thing }) => <>Retires <Thing id={thing} /></>,
   assignGateways: ({ thing, gateways }) =>
     gateways.length > 0 ? <>Assigns {plural(gateways.length, "gateway")} to <Thing id={thing} /></> : <>Assigns the default gateways to <Thing id={thing} /></>,

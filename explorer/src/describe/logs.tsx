@@ -21,6 +21,8 @@ import { AbiFields } from "./values";
 export const STATUSES = ["", "was created", "was queued", "was settled", "was fulfilled", "ended without success", "expired", "was canceled", "was parked because its callback failed"];
 
 const KINDS: Observation["kind"][] = ["number", "text", "bool", "bytes", "position"];
+/** The members of `IThings.CorrectionStep`. */
+const CORRECTION_STEPS = ["made", "accepted", "withdrew"];
 const TIME_SOURCES: Observation["timeSource"][] = ["payload", "message", "fallback"];
 
 // biome-ignore lint: the argument types depend on the ABI item.
@@ -55,6 +57,7 @@ const PRECOMPILE_EVENTS: Record<string, (args: Arguments) => ComponentChildren> 
     BigInt(to) === 0n ? <>The offer of <Thing id={thing} /> was withdrawn</> : <><Thing id={thing} /> was offered to <Account address={to} /></>,
   ThingTransferred: ({ thing, owner }) => <><Thing id={thing} /> was transferred to <Account address={owner} /></>,
   KeyRotated: ({ thing }) => <>The key of <Thing id={thing} /> was rotated</>,
+  CorrectionChanged: ({ id, thing, step, account }) => <><Account address={account} /> {CORRECTION_STEPS[step]} correction {count(id)} of the readings of <Thing id={thing} /></>,
   ThingRetired: ({ thing }) => <><Thing id={thing} /> was retired</>,
   GatewaysAssigned: ({ thing, gateways }) => <>{gateways.length > 0 ? plural(gateways.length, "gateway") : "The default gateways"} may serve <Thing id={thing} /></>,
   Granted: ({ thing, consumer, operations, expiry }) => <><Account address={consumer} /> may {describeOperations(operations)} <Thing id={thing} /> {until(expiry)}</>,

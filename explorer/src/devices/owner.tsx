@@ -18,7 +18,7 @@ export function useOwner({ owner }: ThingRecord): User | undefined {
 /** Says who can change a thing, and lets the user become that account. */
 export const OwnerChoice = ({ record }: { record: ThingRecord }) => (
   <div class="fields">
-    <p class="note">Only the owner, <Account address={record.owner} />, can correct or remove it, approve its devices and change who has access.</p>
+    <p class="note">Only the owner, <Account address={record.owner} />, can manage it and change who has access.</p>
     <UserChoice />
   </div>
 );

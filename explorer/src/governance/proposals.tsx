@@ -79,10 +79,11 @@ function ProposalCard({ proposal }: { proposal: Proposal }) {
   };
   return (
     <article class="proposal" aria-label={`Proposal ${id}`}>
-      <p><a href={link("proposal", id)}>Proposal {id}</a> <Badge tone={tone}>{label}</Badge> <small>by <Account address={proposer} /></small></p>
+      <p><a href={link("proposal", id)}>Proposal {id}</a> <Badge tone={tone}>{label}</Badge> <small>proposed by <Account address={proposer} /></small></p>
       <p class="change"><Phrase parts={summary} /></p>
       {!(isReviewed && support) && warnings.map(({ code, message }, index) => <p key={index} class="notice" data-warning={code}><Phrase parts={message} />.</p>)}
       {stage === "voting" && <p><Phrase parts={progress} />.</p>}
+      {(stage === "rejected" || stage === "expired") && <p>This change was not made. A proposal needs more than two thirds of the voting power.</p>}
       {(stage === "awaitingKey" || stage === "queued") && nextSteps.map((step, index) => <p key={index}><Phrase parts={step} />.</p>)}
       {effectiveBlock !== null && <p>{effectiveBlock > head() ? `Takes effect in block ${count(effectiveBlock)}.` : <>In effect since block <BlockNumber number={effectiveBlock} />.</>}</p>}
       <Voters proposal={proposal} showsAbsent={takesVotes} />

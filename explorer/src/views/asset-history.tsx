@@ -7,6 +7,7 @@ import { uniqueBy, newestObservations } from "../queries";
 import { useQuery, useLive } from "../live";
 import { call } from "../rpc";
 import { Downloads } from "../components/action";
+import { Corrections } from "../components/corrections";
 import { Empty, Panel, ErrorMessage, QueryView, Badge } from "../components/layout";
 import { RouteMap } from "../components/map";
 import { BlockNumber, Source, Thing, TransactionHash } from "../components/names";
@@ -100,6 +101,7 @@ function Timeline({ subject }: { subject: Hex }) {
           );
         }}
       </QueryView>
+      <Corrections scope={{ source: subject }} />
     </>
   );
 }

@@ -143,7 +143,8 @@ function Details({ request, callback, steps, unreported, result, events, canRetr
   return (
     <>
       <p class="lead">
-        <Account address={request.requester} /> requested to <RequestOperation request={request} /> on <Thing id={request.thing} />. <OutcomeBadge outcome={outcomeOf(request)} />
+        <Account address={request.requester} /> requested to <RequestOperation request={request} /> on <Thing id={request.thing} />.
+        <span class="line"><OutcomeBadge outcome={outcomeOf(request)} /></span>
       </p>
       <Panel title="Timeline">
         {events.next && <p class="note">These are only the newest events.</p>}
@@ -169,12 +170,12 @@ function Details({ request, callback, steps, unreported, result, events, canRetr
       <Panel title="Details">
         <DetailList
           items={[
+            ["Input", request.input !== "0x" && <code>{hexToString(request.input)}</code>],
             ["Result", result && result !== "0x" && <Result result={result} mapping={request.mappingId} />],
             ["Aggregation", AGGREGATIONS[request.aggregation]],
             ["Gateways", request.gateways.map((gateway) => <span key={gateway}><Account address={gateway} /> </span>)],
             ["Attempts", `up to ${request.maxAttempts}`],
             ["Callback", callback && `up to ${count(callback.callbackGas)} gas at ${ether(callback.maxFeePerGas)}`],
-            ["Input", request.input !== "0x" && <code>{hexToString(request.input)}</code>],
           ]}
         />
       </Panel>
