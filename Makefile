@@ -195,7 +195,7 @@ browser: build ## Test the explorer in Chromium against four validators
 	PERVADE_BIN=$(DEBUG_BIN)/pervade PICTURES=$(abspath $(PICTURES)) \
 		$(DEBUG_BIN)/demo --port 0 shipping tracking --then node tests/clients/browser.mjs
 
-browser-jobs: build ## Test the explorer's jobs in English and German: ONLY='owners governance billing pages text dangers'
+browser-jobs: build ## Test the explorer's jobs in English and German: ONLY='owners governance billing shipment pages text dangers'
 	tests/clients/run.sh --install
 	node tests/clients/explorer/main.mjs $(DEBUG_BIN)/pervade $(ONLY)
 

@@ -66,6 +66,20 @@ async function offer(deal) {
   await deal.accept();
 }
 
+// Three decimal places look like a group of thousands in the other language.
+async function reviewPrices(deal) {
+  const { site } = deal;
+  const page = await deal.visit(deal.supplier, 'offer');
+  await click(page, /^Meter/);
+  await page.getByLabel('Customer', { exact: true }).selectOption(deal.customer.signer.address.toLowerCase());
+  await fill(page, { Device: deal.meter.id });
+  await prices(page).first().fill(site.number('1.2150'));
+  await prices(page).last().fill(site.number('1.3450'));
+  await click(page, 'Review the offer');
+  await shows(page, site.number('1.215 to 1.345'));
+  await done(page);
+}
+
 // Each of the two periods costs 1,300.00, or 1,547.00 with VAT.
 async function setOff(deal) {
   const page = await deal.visit(deal.supplier, `agreement/${deal.id}`);
@@ -75,6 +89,7 @@ async function setOff(deal) {
   // A credit of ten times the bill is a risk. A negative difference is a credit too.
   await change(page, 'Correct a bill');
   await fill(page, { 'Difference (EUR)': '13000' });
+  await shows(page, 'Without VAT, like the prices.');
   await click(page, 'Review the change');
   await page.locator('[name=large-correction]').waitFor();
   await click(page, 'Back to the form');
@@ -87,6 +102,9 @@ async function setOff(deal) {
 
   // The first invoice is fully credited. The second has a credit of 14.88 with VAT.
   await shows(page, `To pay\n${deal.euros('1,532.12')}`);
+  // Both periods can lie in one day.
+  const subjects = await page.locator('.ledger tbody th').allInnerTexts();
+  assert.deepEqual(subjects.map((subject) => subject.match(/period (\d)/)?.[1]).sort(), ['1', '1', '2', '2']);
   await page.locator('summary', { hasText: /^Record the payment of invoice .*-2-1$/ }).click();
   await shows(page, `That leaves ${deal.euros('1,532.12')} to pay.`);
   await audit(page, `set-off-${deal.site.browserOptions.locale}`);
@@ -209,6 +227,7 @@ export async function testBilling(site) {
   const deal = new Deal(site);
   if (site.isFounded) await site.step('an admin learns that colleagues can sign only once a node states the bills', () => nameAgent(deal, site.owner.address));
   await site.step('an offer survives a reload, and is made once although its answer is lost', () => offer(deal));
+  await site.step("both ends of a range of prices have the browser's notation", () => reviewPrices(deal));
   await site.step('credit notes are set off, and every page and file has the totals with VAT', () => setOff(deal));
   await site.step('a change knows the prices that are signed for later, and discards no proposal unasked', () => changeTerms(deal));
   await site.step('a correction stops waiting after an objection, and its referee knows in whose place it signs', () => object(deal));

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { encodeBytes32String } from 'ethers';
 import { Process, freePorts } from '../../kit/testkit.mjs';
-import { SIZES, audit, done, open, shows, text } from '../pages.mjs';
+import { SIZES, audit, done, open, settled, shows, text } from '../pages.mjs';
 import { assert, until } from '../report.mjs';
 import { LOGINS, login } from './founded.mjs';
 import { STRANGER, STRANGE_KEY, card, draft, openVote, propose, proposeRisks } from './governance-steps.mjs';
@@ -86,6 +86,15 @@ async function onDevnet(site) {
     await openVote(voter, 1);
     await click(voter, 'Sign the vote');
     await shows(proposer, 'For (power 2)');
+
+    // A rejected proposal must not read as if its author had rejected it, or as if it applied.
+    await draft(proposer, 'Remove a default gateway', { Account: STRANGER.address });
+    await click(proposer, 'Sign the proposal');
+    await proposer.getByRole('heading', { name: 'Proposal 2', level: 1 }).waitFor();
+    await openVote(voter, 2, 'against');
+    await click(voter, 'Sign the vote');
+    await shows(proposer, 'rejected proposed by member0');
+    await shows(proposer, 'This change was not made.');
     await Promise.all([proposer, voter].map(done));
   });
 
@@ -136,12 +145,16 @@ async function onFoundedNetwork(site) {
   });
 
   await site.step('drops private data with its role, reports a revoked login, and logs out', async () => {
-    const page = await view('things');
-    await page.getByRole('button', { name: 'Log out' }).waitFor();
+    const vault = await site.add('thing', 'urn:vault', 'vault', '--private');
+    const page = await view(`thing/${vault}`);
+    const reading = site.quantity(41.5, '°C');
+    await until('a private reading', async () => site.publish('vault', '{"temperature": 41.5}') ?? (await text(page)).includes(reading), STEP_MS_MAX);
     await page.evaluate(() => Object.assign(globalThis, { isOfFormerRoles: true }));
     await site.replaceKeys(logins('second', 'read'));
     await page.getByLabel('API key or token').first().waitFor({ state: 'attached' });
     await until('a page without the former data', () => page.evaluate(() => !globalThis.isOfFormerRoles).catch(() => false));
+    await settled(page);
+    assert.ok(!(await text(page)).includes(reading));
 
     await site.replaceKeys([]);
     await page.getByRole('heading', { name: 'Your login has ended' }).waitFor();

@@ -9,6 +9,7 @@ import { DevelopmentSite } from './development.mjs';
 import { FoundedSite } from './founded.mjs';
 import { testGovernance } from './governance.mjs';
 import { testOwners } from './owners.mjs';
+import { testShipment } from './shipment.mjs';
 import { testText } from './text.mjs';
 
 /// Each part gets new chains. A founded network needs four members to go on without one of them.
@@ -16,6 +17,7 @@ const PARTS = {
   owners: { test: testOwners, members: 2 },
   governance: { test: testGovernance, members: 4 },
   billing: { test: testBilling, members: 2 },
+  shipment: { test: testShipment, members: 2 },
   pages: { test: testPages, members: 2 },
   text: { test: testText, members: 2 },
   dangers: { test: testDangers, members: 4 },
