@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { type Clock, useClock } from "../clock";
 import { count, propertyName } from "../format";
-import { useQuery } from "../live";
+import { head, useQuery } from "../live";
 import { call } from "../rpc";
 import type { Hex, ObservationPage } from "../types";
 import { Badge, Empty, Panel, QueryView } from "./layout";
@@ -34,7 +34,11 @@ export interface Correction {
 /** The readings of a page: those of one source, or of a fleet. */
 type Scope = { source: Hex } | { fleet: Hex };
 
-const usePage = (thing: Hex, after?: Hex) => useQuery(`corrections ${thing} ${after}`, () => call<Correction[]>("pervade_getCorrections", [{ thing, after }]), REFRESH_MS).value;
+function usePage(thing: Hex, after?: Hex): Correction[] {
+  // A customer may read neither the latest block nor the corrections.
+  const load = async () => (head() > 0 ? call<Correction[]>("pervade_getCorrections", [{ thing, after }]) : []);
+  return useQuery(`corrections ${thing} ${after}`, load, REFRESH_MS).value ?? [];
+}
 
 const rangeOf = ({ fromTimeMs, toTimeMs }: Correction, clock: Clock) => [fromTimeMs, toTimeMs].map((ms) => clock.show(Number(ms) / 1000, "second")).join(" to ");
 
@@ -46,7 +50,7 @@ interface Covering {
 
 /** Returns the corrections that are not withdrawn, and that reach into a range of Unix milliseconds. */
 export function useCovering(device: Hex, property: Hex | undefined, fromMs: number, toMs: number): Covering {
-  const all = usePage(device) ?? [];
+  const all = usePage(device);
   const covers = (one: Correction) => (!one.property || one.property === property) && Number(one.fromTimeMs) < toMs && Number(one.toTimeMs) > fromMs;
   return { corrections: all.filter((one) => one.status !== "withdrawn" && covers(one)), isTruncated: all.length === CORRECTIONS_MAX };
 }
@@ -69,7 +73,7 @@ export function CorrectionNotes({ corrections, isTruncated, consequence }: Cover
 export function Corrections({ scope }: { scope: Scope }) {
   const thing = "source" in scope ? scope.source : scope.fleet;
   const [after, setAfter] = useState<Hex>();
-  const corrections = usePage(thing, after) ?? [];
+  const corrections = usePage(thing, after);
   if (corrections.length === 0 && !after) return null;
   return (
     <Panel title="Corrections">
