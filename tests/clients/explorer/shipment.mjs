@@ -51,7 +51,7 @@ async function invalidate(site, { deal, truck, around }) {
   const { hash } = await mined(things.invalidateReadings(truck.thing, ZeroHash, id(TEMPERATURE), ...around(UNPLUGGED), REASON));
   await shows(page, `24 readings, ${site.number(3.5)} °C to 20 °C.`);
   await shows(page, 'as invalid. The chart leaves them out.');
-  await says(row(page, 1), /applied[^]*marked the temperature readings from/);
+  await says(row(page, 1), /applied[\s\S]*marked the temperature readings from/);
   assert.equal(await row(page, 1).locator('q').innerText(), REASON);
   await click(row(page, 1), 'Show the original readings');
   const original = row(page, 1).locator('.observation');
@@ -75,7 +75,7 @@ async function invalidate(site, { deal, truck, around }) {
 
 async function accept(site, { deal: { customer }, truck }) {
   const page = await site.view(`thing/${truck.thing}`, { url: customer.url });
-  await says(row(page, 1), /not accepted yet[^]*pervade readings accept 1/);
+  await says(row(page, 1), /not accepted yet[\s\S]*pervade readings accept 1/);
   await shows(page, '°C to 45 °C.');
   await shows(page, 'The chart shows the originals');
   await mined(site.world.things.connect(customer.signer).acceptCorrection(1));
