@@ -1,17 +1,21 @@
 //! A table as of the last commit: the rows of the checkpoint, and in memory the changes since then.
 use super::JournalError;
 use redb::{ReadOnlyTable, ReadableTable, ReadableTableMetadata};
+use smallvec::SmallVec;
 use std::{borrow::Cow, collections::BTreeMap, ops::Bound};
 
 /// The memory that a changed row takes in addition to its bytes.
 const ROW_BYTES: usize = 96;
+
+/// A key that lies in the tree's nodes, so that a search follows no pointers. The keys of a message's rows all fit.
+type Key = SmallVec<[u8; 48]>;
 
 pub(super) type StoredTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 /// The difference between a table and its checkpoint. A row that is added and deleted in between leaves no trace.
 #[derive(Default)]
 pub(super) struct Difference {
-    pub(super) added: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub(super) added: BTreeMap<Key, Vec<u8>>,
     /// The runs of stored rows that were deleted or replaced, from the first key to that of the next stored row. A
     /// queue that is consumed from its front has one run, whose end is its cursor.
     pub(super) hidden: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
@@ -20,6 +24,8 @@ pub(super) struct Difference {
 #[derive(Default)]
 pub(super) struct LayeredTable {
     stored: Option<StoredTable>,
+    /// The greatest stored key. New messages have greater ones, so they need no search in the database.
+    last_key: Vec<u8>,
     /// The number of stored rows that are not hidden.
     visible: u64,
     pub(super) difference: Difference,
@@ -29,7 +35,8 @@ pub(super) struct LayeredTable {
 
 impl LayeredTable {
     pub(super) fn new(stored: StoredTable) -> Result<Self, JournalError> {
-        Ok(Self { visible: stored.len()?, stored: Some(stored), ..Self::default() })
+        let last_key = stored.last()?.map(|(key, _)| key.value().to_vec()).unwrap_or_default();
+        Ok(Self { visible: stored.len()?, last_key, stored: Some(stored), ..Self::default() })
     }
 
     pub(super) fn count(&self) -> u64 {
@@ -40,6 +47,11 @@ impl LayeredTable {
         self.stored.as_ref().filter(|_| self.visible > 0)
     }
 
+    /// Returns the stored rows, unless it is known that no visible one has this key.
+    fn stored_with(&self, key: &[u8]) -> Option<&StoredTable> {
+        self.stored().filter(|_| key <= self.last_key.as_slice() && self.run_around(key).is_none())
+    }
+
     /// Returns the end of the hidden run that includes a key.
     fn run_around(&self, key: &[u8]) -> Option<&Option<Vec<u8>>> {
         let (_, end) = self.difference.hidden.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()?;
@@ -47,19 +59,18 @@ impl LayeredTable {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, JournalError> {
-        match (self.difference.added.get(key), self.stored()) {
-            (None, Some(stored)) if self.run_around(key).is_none() => {
-                Ok(stored.get(key)?.map(|value| value.value().to_vec().into()))
-            }
-            (added, _) => Ok(added.map(Cow::from)),
+        if let Some(added) = self.difference.added.get(key) {
+            return Ok(Some(added.into()));
         }
+        let Some(stored) = self.stored_with(key) else { return Ok(None) };
+        Ok(stored.get(key)?.map(|value| value.value().to_vec().into()))
     }
 
     /// Inserts, replaces or deletes a row. Returns whether it existed.
     pub(super) fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<bool, JournalError> {
         let size = |value: Option<&[u8]>| value.map_or(0, |value| ROW_BYTES + key.len() + value.len());
         let previous = match value {
-            Some(value) => self.difference.added.insert(key.to_vec(), value.to_vec()),
+            Some(value) => self.difference.added.insert(Key::from_slice(key), value.to_vec()),
             None => self.difference.added.remove(key),
         };
         self.bytes = self.bytes + size(value) - size(previous.as_deref());
@@ -68,7 +79,7 @@ impl LayeredTable {
 
     /// Hides a stored row. Returns whether it was visible.
     fn hide(&mut self, key: &[u8]) -> Result<bool, JournalError> {
-        let Some(stored) = self.stored().filter(|_| self.run_around(key).is_none()) else { return Ok(false) };
+        let Some(stored) = self.stored_with(key) else { return Ok(false) };
         let mut rows = stored.range((Bound::Included(key), Bound::Unbounded))?;
         if rows.next().transpose()?.is_none_or(|(first, _)| first.value() != key) {
             return Ok(false);

@@ -270,19 +270,26 @@ impl<'a> Transaction<'a> {
 
     /// Inserts or replaces a row.
     pub fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), JournalError> {
-        self.change(Change { table: table.0, key, value: Some(value) })
+        self.change(Change { table: table.0, key, value: Some(value) }).map(drop)
     }
 
     /// Deletes a row if it exists.
     pub fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), JournalError> {
+        self.delete_existing(table, key).map(drop)
+    }
+
+    /// Deletes a row, and returns whether it existed.
+    pub fn delete_existing(&mut self, table: Table, key: &[u8]) -> Result<bool, JournalError> {
         self.change(Change { table: table.0, key, value: None })
     }
 
-    fn change(&mut self, change: Change<'_>) -> Result<(), JournalError> {
-        if self.tables.apply(change)? || change.value.is_some() {
+    /// Applies and logs a change. Returns whether the row existed.
+    fn change(&mut self, change: Change<'_>) -> Result<bool, JournalError> {
+        let existed = self.tables.apply(change)?;
+        if existed || change.value.is_some() {
             change.encode(self.changes);
         }
-        Ok(())
+        Ok(existed)
     }
 
     /// Returns the stored backlogs of all tenants that have entries.

@@ -8,6 +8,7 @@
 //! `thing` defaults to the thing that the topic belongs to, and `mappingId` defaults to zero.
 use alloy_primitives::{B256, Bytes};
 use alloy_sol_types::SolValue;
+use memchr::memmem;
 use pervade_contracts::{IThings, Rules};
 use serde::Deserialize;
 
@@ -22,12 +23,23 @@ struct JsonMessage {
     signature: Bytes,
 }
 
+/// Like [`read`], but does not work out why a body is no signed message, which costs more than decoding it.
+pub(crate) fn find(body: &[u8], default_thing: B256) -> Option<IThings::Message> {
+    // JSON can also spell a name with escape sequences.
+    let may_be_signed = !is_json(body) || memmem::find(body, b"signature").is_some() || body.contains(&b'\\');
+    if may_be_signed { read(body, default_thing).ok() } else { None }
+}
+
+fn is_json(body: &[u8]) -> bool {
+    body.trim_ascii_start().starts_with(b"{")
+}
+
 /// Parses a signed message that arrived on a subscription of `default_thing`.
 ///
 /// # Errors
 /// Returns a description for the operator if the chain would never accept the message.
 pub(crate) fn read(body: &[u8], default_thing: B256) -> Result<IThings::Message, String> {
-    let message = if body.trim_ascii_start().starts_with(b"{") {
+    let message = if is_json(body) {
         let json: JsonMessage = serde_json::from_slice(body).map_err(|error| error.to_string())?;
         IThings::Message {
             thing: json.thing.unwrap_or(default_thing),
@@ -86,6 +98,19 @@ mod tests {
         let read_json = read(json, THING).unwrap();
         assert_eq!((read_json.thing, read_json.sequence, read_json.mappingId), (THING, 7, B256::ZERO));
         assert_eq!(read(&read_json.abi_encode(), B256::ZERO).unwrap(), read_json);
+    }
+
+    #[test]
+    fn finds_exactly_the_messages_that_it_can_read() {
+        let signed = r#"{"sequence": 7, "observedAtMs": 9, "payload": "0x2a", "signature": "0x01"}"#;
+        let escaped = signed.replace("signature", r"\u0073ignature");
+        let encoded = read(signed.as_bytes(), THING).unwrap().abi_encode();
+        for body in [signed.as_bytes(), escaped.as_bytes(), &encoded] {
+            assert_eq!(find(body, THING), Some(read(body, THING).unwrap()));
+        }
+        for body in [r#"{"temperature": 21.5}"#, r#"{"signature": "0x01"}"#, "21.5"] {
+            assert_eq!(find(body.as_bytes(), THING), None, "{body}");
+        }
     }
 
     #[test]

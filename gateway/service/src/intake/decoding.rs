@@ -33,7 +33,7 @@ impl Decoded {
 }
 
 pub(crate) fn decode(feed: &Feed, body: &[u8], arrived_ms: u64, journal: &Journal) -> Decoded {
-    let signed = envelope::read(body, feed.source).ok();
+    let signed = envelope::find(body, feed.source);
     let names_other = signed.as_ref().is_some_and(|it| it.mappingId != feed.mapping && !it.mappingId.is_zero());
     let is_remappable = names_other && feed.private.is_some();
     let (payload, time_ms) = match &signed {

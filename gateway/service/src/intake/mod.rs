@@ -627,22 +627,21 @@ impl Intake {
             self.to.cache.lock().put((entry.thing, feed.affordance.clone()), cached);
         }
 
-        match envelope::read(&entry.payload, entry.thing) {
-            Ok(signed) => {
-                self.check_signed_time(signed.observedAtMs, arrived_at_ms)?;
-                Ok(JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry })
-            }
-            Err(reason) if !feed.accepts_unsigned.load(Ordering::Relaxed) => {
-                let advice =
-                    "the message must be signed unless the owner allows gateway attestations (setMinTrustLevel)";
-                Err(rejected("malformed", format!("{advice}: {reason}")))
-            }
-            Err(_) if entry.payload.len() > Rules::LATEST.limits.payload_bytes_max => Err(rejected(
-                "rejected",
-                format!("the payload exceeds the chain's limit of {} bytes", Rules::LATEST.limits.payload_bytes_max),
-            )),
-            Err(_) => Ok(entry),
+        if let Some(signed) = envelope::find(&entry.payload, entry.thing) {
+            self.check_signed_time(signed.observedAtMs, arrived_at_ms)?;
+            return Ok(JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry });
         }
+        if !feed.accepts_unsigned.load(Ordering::Relaxed)
+            && let Err(reason) = envelope::read(&entry.payload, entry.thing)
+        {
+            let advice = "the message must be signed unless the owner allows gateway attestations (setMinTrustLevel)";
+            return Err(rejected("malformed", format!("{advice}: {reason}")));
+        }
+        let bytes_max = Rules::LATEST.limits.payload_bytes_max;
+        if entry.payload.len() > bytes_max {
+            return Err(rejected("rejected", format!("the payload exceeds the chain's limit of {bytes_max} bytes")));
+        }
+        Ok(entry)
     }
 
     // Decoding, and the dead letters of the messages that fail.
@@ -702,7 +701,7 @@ impl Intake {
         let (reason, detail) = match decoded {
             Decoded::Usable(_) if message.presence.is_some() => return,
             Decoded::Usable(_)
-                if self.feed.mapping.is_zero() && envelope::read(&message.body, self.feed.source).is_err() =>
+                if self.feed.mapping.is_zero() && envelope::find(&message.body, self.feed.source).is_none() =>
             {
                 return self.to.status.count(self.feed.source, |counts| {
                     counts.received += 1;

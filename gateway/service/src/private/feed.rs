@@ -92,7 +92,7 @@ impl PartialEq for PrivateFeed {
 /// # Errors
 /// Returns a description, which quotes nothing, if a batch cannot hold the message.
 pub(crate) fn unwrap_envelope(mut message: Message) -> Result<Message, String> {
-    if let Ok(signed) = envelope::read(&message.payload, B256::ZERO) {
+    if let Some(signed) = envelope::find(&message.payload, B256::ZERO) {
         let numbers = [signed.sequence, signed.observedAtMs].map(u64::to_be_bytes);
         let rest =
             [signed.thing.as_slice(), numbers.as_flattened(), signed.mappingId.as_slice(), &signed.signature[..]];

@@ -111,6 +111,8 @@ pub(super) struct Ledger {
     /// The last entry that was admitted while the gateway had read the latest block.
     pub(super) current_until: u64,
     pub(super) reception: Reception,
+    /// The number after which every admitted entry is known to be [`Pending::USUAL`].
+    usual_after: u64,
     sources: BTreeMap<B256, SourceState>,
     changed: BTreeSet<B256>,
     started_at_ms: u64,
@@ -146,6 +148,7 @@ impl Ledger {
             settled: 0,
             current_until: position.admitted,
             reception: Reception::default(),
+            usual_after: position.admitted,
             sources,
             changed: BTreeSet::new(),
             started_at_ms: now_ms,
@@ -269,6 +272,20 @@ impl Ledger {
         state.doubtful_until_ms = state.doubtful_until_ms.max(until_ms);
     }
 
+    /// Returns what is known about an admitted entry. A sole gateway thus saves a hash and a search per message.
+    pub(super) fn pending(&self, store: &dyn Store, entry: &JournaledMessage) -> Result<Pending> {
+        if entry.number <= self.usual_after {
+            return Pending::load(store, entry);
+        }
+        debug_assert_eq!(Pending::load(store, entry).ok(), Some(Pending::USUAL));
+        Ok(Pending::USUAL)
+    }
+
+    /// Notes that the state of any admitted entry may be about to change.
+    fn expect_unusual(&mut self) {
+        self.usual_after = self.position.admitted;
+    }
+
     /// Returns whether a message must be published as a possible duplicate.
     pub(super) fn needs_flag(&self, entry: &JournaledMessage, pending: &Pending, has_peers: bool) -> bool {
         let source = self.sources.get(&entry.source);
@@ -311,6 +328,9 @@ impl Ledger {
             overtaken_at_ms: None,
         };
         pending.save(store, entry)?;
+        if pending != Pending::USUAL || self.remembered > 0 {
+            self.expect_unusual();
+        }
 
         // A sole gateway remembers nothing, and need not hash each message again to find that out.
         if self.remembered == 0 {
@@ -352,6 +372,7 @@ impl Ledger {
 
     /// Pairs an entry of another gateway's batch with one of the journal, or remembers it.
     pub(super) fn reconcile(&mut self, store: &mut dyn Store, published: ChainEntry) -> Result<()> {
+        self.expect_unusual();
         let Some((entry, pending)) = self.find(store, &published.content, 0)? else {
             return self.remember(store, published);
         };
@@ -456,6 +477,7 @@ impl Ledger {
         let Some(entry) = self.remove(store, number)? else { return Ok(false) };
         self.settled += 1;
         if let Some(time_ms) = time_ms {
+            self.expect_unusual();
             self.lanes.advance(store, &entry, time_ms)?;
         }
         Ok(true)

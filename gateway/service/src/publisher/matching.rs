@@ -26,8 +26,11 @@ fn content(thing: B256, mapping: B256, payload: &[u8]) -> Content {
 
 /// Returns a key of either table, or the start of one. `name` is a content or a source.
 fn key(standing: Standing, name: &[u8], numbers: &[u64]) -> Vec<u8> {
-    let numbers = numbers.iter().flat_map(|number| number.to_be_bytes());
-    [standing as u8].into_iter().chain(name.iter().copied()).chain(numbers).collect()
+    let mut key = Vec::with_capacity(1 + name.len() + size_of_val(numbers));
+    key.push(standing as u8);
+    key.extend_from_slice(name);
+    numbers.iter().for_each(|number| key.extend_from_slice(&number.to_be_bytes()));
+    key
 }
 
 /// Returns the thing or fleet whose subscription delivers a batch entry.
@@ -137,7 +140,7 @@ impl ChainEntry {
 }
 
 /// What the publisher has learned about a journal entry.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Pending {
     pub(super) standing: Standing,
     /// Whether another gateway may have published the message at a time of which this gateway has no record.
@@ -147,6 +150,9 @@ pub(super) struct Pending {
 }
 
 impl Pending {
+    /// The state of nearly every entry of a sole gateway.
+    pub(super) const USUAL: Self = Self { standing: Standing::Certain, is_uncovered: false, overtaken_at_ms: None };
+
     /// Returns the key of an entry. Copies are listed by source, because they take no other partner.
     fn key(standing: Standing, entry: &JournaledMessage) -> Vec<u8> {
         match standing {
@@ -176,9 +182,7 @@ impl Pending {
     /// Deletes the state of an entry, and returns the standing that it had.
     pub(super) fn delete(store: &mut dyn Store, entry: &JournaledMessage) -> Result<Option<Standing>> {
         for standing in [Standing::Certain, Standing::Doubtful, Standing::Paired] {
-            let key = Self::key(standing, entry);
-            if store.get(PENDING, &key)?.is_some() {
-                store.delete(PENDING, &key)?;
+            if store.delete_existing(PENDING, &Self::key(standing, entry))? {
                 return Ok(Some(standing));
             }
         }

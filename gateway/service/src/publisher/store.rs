@@ -28,7 +28,11 @@ pub(crate) trait Store {
     fn rows(&self, table: Table, prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Result<Vec<Row>>;
     fn count(&self, table: Table) -> Result<u64>;
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<()>;
-    fn delete(&mut self, table: Table, key: &[u8]) -> Result<()>;
+    fn delete_existing(&mut self, table: Table, key: &[u8]) -> Result<bool>;
+
+    fn delete(&mut self, table: Table, key: &[u8]) -> Result<()> {
+        self.delete_existing(table, key).map(drop)
+    }
 }
 
 /// Decodes the value of a row.
@@ -118,7 +122,7 @@ impl Store for Transaction<'_> {
         Transaction::put(self, table, key, value)
     }
 
-    fn delete(&mut self, table: Table, key: &[u8]) -> Result<()> {
-        Transaction::delete(self, table, key)
+    fn delete_existing(&mut self, table: Table, key: &[u8]) -> Result<bool> {
+        Transaction::delete_existing(self, table, key)
     }
 }

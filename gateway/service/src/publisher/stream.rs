@@ -22,7 +22,6 @@ use super::{
         PAGE_ROWS, PATIENCE_MS, PIPELINE_MAX, RESEND_MS, RETRY_MS, RETRY_MS_MAX, STALLED_AFTER_MS, TAKEOVER_MS,
         doubled_ms,
     },
-    matching::Pending,
     outbound::{self, Member, Outbound, SignerReply},
     pace::Pace,
     signer::Proposals,
@@ -509,7 +508,7 @@ impl StreamState {
     }
 
     fn entry_for_batch(&self, cx: &Context<'_>, entry: &JournaledMessage) -> Result<batch::Entry> {
-        let pending = Pending::load(cx.store, entry)?;
+        let pending = cx.ledger.pending(cx.store, entry)?;
         let mut time_ms = entry.arrived_at_ms;
         if entry.number <= cx.ceiling.number {
             time_ms = time_ms.min(cx.ceiling.time_ms);

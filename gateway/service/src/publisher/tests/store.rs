@@ -103,9 +103,8 @@ impl Store for MemoryStore {
         Ok(())
     }
 
-    fn delete(&mut self, table: Table, key: &[u8]) -> Result<()> {
-        self.tables.entry(table.0).or_default().remove(key);
-        Ok(())
+    fn delete_existing(&mut self, table: Table, key: &[u8]) -> Result<bool> {
+        Ok(self.tables.entry(table.0).or_default().remove(key).is_some())
     }
 }
 
