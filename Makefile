@@ -222,8 +222,9 @@ bench: test-deps release ## Measure settlement, blocks, transfers and commands: 
 	"$${PERVADE_CLIENTS_VENV:-tests/clients/.venv}/bin/python" tests/users/bench.py $(RELEASE_BIN)/pervade \
 		$(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS)
 
-bench-speed: test-deps bench-build ## Compare unsigned fleets, reads and transfers with PostgreSQL, anvil and any BASELINE
-	$(RELEASE_BIN)/bench speed --anvil "$$(tests/install-anvil.sh)" $(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS)
+bench-speed: test-deps bench-build ## Compare unsigned fleets, reads and transfers with PostgreSQL, anvil, and the binaries RETH and BASELINE
+	$(RELEASE_BIN)/bench speed --anvil "$$(tests/install-anvil.sh)" $(RETH:%=--reth %) \
+		$(BASELINE:%=--baseline %) $(ONLY:%=--only %) $(BENCH_OPTIONS)
 
 bench-all: bench-build ## Run all other benchmarks
 	@mkdir -p $(TARGET_DIR)/bench; failed=; \

@@ -38,6 +38,7 @@ const outputs = {
   'Freight.hex': hex(compile(library, 'examples/Freight.sol').bytecode),
   'QuietFreight.hex': hex(compile(target, 'QuietFreight.sol').bytecode),
   'PlainFreight.hex': hex(compile(target, 'PlainFreight.sol').bytecode),
+  'PlainReadings.hex': hex(compile(target, 'PlainReadings.sol').bytecode),
   'Parcels.hex': hex(compile(target, 'Parcels.sol').bytecode),
   'Shipping.hex': hex(compile(target, 'Shipping.sol').bytecode),
   'Delivery.hex': hex(compile(target, 'Delivery.sol').bytecode),

@@ -28,4 +28,4 @@ pub use reads::{Read, ReadLoad, ReadReport};
 pub use report::{RunReport, print_reports, table};
 pub use run::{LoadOptions, run};
 pub use server::{Program, ServerOptions, ServerUnderTest};
-pub use workload::Workload;
+pub use workload::{MESSAGES_PER_STORE, Workload};

@@ -1,8 +1,10 @@
-//! Starts a development node of Pervade or anvil for one run.
+//! Starts a development node of Pervade, anvil or reth for one run.
 use super::{LoadError, NodeClient};
 use pervade_testkit::Process;
 use pervade_tests::harness::free_port_range;
+use serde_json::json;
 use std::{
+    fs,
     path::Path,
     process::Command,
     thread,
@@ -13,11 +15,16 @@ use tempfile::TempDir;
 /// The maximum time that a server may take to start.
 const START_MAX: Duration = Duration::from_secs(20);
 
+/// The account that `run::MNEMONIC` derives first, which funds the senders.
+const FUNDER: &str = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266";
+/// The number of transactions, and of megabytes, that each part of reth's pool may hold. No run reaches either.
+const RETH_POOL_MAX: &str = "2000000";
+
 /// The settings of a node.
 pub struct ServerOptions<'a> {
     /// The block gas limit.
     pub gas_limit: u64,
-    /// Pervade's block period, or `0` to build blocks on demand. Anvil builds a block every second.
+    /// The block period, or `0` for Pervade to build blocks on demand. Anvil builds a block every second.
     pub period: &'a str,
 }
 
@@ -35,6 +42,8 @@ pub enum Program {
     Pervade,
     /// Foundry's anvil, with its data in memory.
     Anvil,
+    /// Reth, with its data on disk.
+    Reth,
 }
 
 impl ServerUnderTest {
@@ -58,6 +67,22 @@ impl ServerUnderTest {
             Program::Anvil => {
                 command.args(["--silent", "--block-time", "1", "--order", "fifo"]);
                 command.args(["--gas-limit", &gas_limit, "--port", &port]);
+            }
+            Program::Reth => {
+                // The development chain that reth bundles has a small gas limit, which can only grow slowly.
+                let genesis = directory.path().join("genesis.json");
+                fs::write(&genesis, reth_genesis(options.gas_limit)).map_err(|error| fail(error.to_string()))?;
+                command.args(["node", "--dev", "--dev.block-time", options.period, "--builder.gaslimit", &gas_limit]);
+                command.args(["--engine.sender-recovery-cache", "--engine.disable-prewarming"]);
+                command.args(["--http.port", &port, "--ipcdisable", "--disable-auth-server"]);
+                command.args(["--addr", "127.0.0.1", "--port", "0", "--log.file.max-files", "0"]);
+                for limit in ["pending-max-count", "pending-max-size", "queued-max-count", "queued-max-size"] {
+                    command.arg(format!("--txpool.{limit}")).arg(RETH_POOL_MAX);
+                }
+                for limit in ["basefee-max-count", "basefee-max-size", "max-account-slots"] {
+                    command.arg(format!("--txpool.{limit}")).arg(RETH_POOL_MAX);
+                }
+                command.arg("--chain").arg(genesis).arg("--datadir").arg(directory.path().join("data"));
             }
         }
         let process = Process::logged(&mut command, directory.path().join("log"));
@@ -89,4 +114,15 @@ impl ServerUnderTest {
         }
         Ok(())
     }
+}
+
+/// Returns the genesis file of a chain that starts at Cancun, the last fork that needs no system contract.
+fn reth_genesis(gas_limit: u64) -> String {
+    let mut config = json!({"chainId": 1337, "terminalTotalDifficulty": 0, "shanghaiTime": 0, "cancunTime": 0});
+    let forks = ["homestead", "eip150", "eip155", "eip158", "byzantium", "constantinople", "petersburg", "istanbul"];
+    for fork in forks.into_iter().chain(["berlin", "london", "mergeNetsplit"]) {
+        config[format!("{fork}Block")] = json!(0);
+    }
+    let alloc = json!({FUNDER: {"balance": format!("{:#x}", 10_u128.pow(24))}});
+    json!({"config": config, "gasLimit": format!("{gas_limit:#x}"), "difficulty": "0x0", "alloc": alloc}).to_string()
 }

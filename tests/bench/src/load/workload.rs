@@ -10,6 +10,8 @@ use rayon::prelude::*;
 const TOKEN_CODE: &str = include_str!("../../../contracts/LoadToken.hex");
 /// The init code of `FreshSlots` in the same file.
 const FRESH_SLOTS_CODE: &str = include_str!("../../../contracts/FreshSlots.hex");
+/// The init code of `tests/contracts/PlainReadings.sol`.
+const PLAIN_READINGS_CODE: &str = include_str!("../../../contracts/PlainReadings.hex");
 /// `transfer(address,uint256)`
 const TRANSFER: [u8; 4] = hex!("a9059cbb");
 /// `balanceOf(address)`
@@ -18,6 +20,14 @@ const BALANCE_OF: [u8; 4] = hex!("70a08231");
 const WRITE: [u8; 4] = hex!("2f048afa");
 /// `slots(uint256)`
 const SLOTS: [u8; 4] = hex!("387dd9e9");
+/// `store(uint256,uint256[])`
+const STORE: [u8; 4] = hex!("9394a29d");
+/// `messages()`
+const MESSAGES: [u8; 4] = hex!("d36f147f");
+/// The number of messages in one `store` call.
+pub const MESSAGES_PER_STORE: u64 = 100;
+/// The number of devices whose messages are stored.
+const DEVICES: u64 = 3_000;
 /// The number of slots that one `write` call fills.
 const SLOTS_PER_WRITE: u64 = 4;
 /// The number of written slots that verification samples.
@@ -30,6 +40,10 @@ pub(super) const TOKENS: u64 = 1 << 40;
 pub enum Workload {
     /// Transfers of one wei, to as many recipients as there are senders.
     Transfers,
+    /// Transfers of one wei, each to an account that does not exist yet.
+    NewAccounts,
+    /// Calls of a plain contract, each of which stores the messages of 100 devices.
+    PlainReadings,
     /// Transfers of one unit of an ERC-20 token, to as many recipients as there are senders.
     Erc20,
     /// Transactions that each write four previously unused storage slots.
@@ -45,6 +59,8 @@ impl Workload {
     pub fn name(self) -> &'static str {
         match self {
             Self::Transfers => "transfers",
+            Self::NewAccounts => "new accounts",
+            Self::PlainReadings => "plain readings",
             Self::Erc20 => "ERC-20",
             Self::FreshSlots => "fresh slots",
             Self::Reads => "reads",
@@ -60,7 +76,8 @@ impl Workload {
     /// Returns the gas limit of one transaction.
     pub(crate) fn gas(self) -> u64 {
         match self {
-            Self::Transfers => 21_000,
+            Self::Transfers | Self::NewAccounts => 21_000,
+            Self::PlainReadings => 2_600_000,
             Self::Erc20 | Self::Reads | Self::Traces => 70_000,
             Self::FreshSlots => 130_000,
         }
@@ -94,7 +111,8 @@ impl PreparedWorkload {
         let recipients: Vec<_> = (0..senders.len() as u64).map(recipient).collect();
         let mut transfers = Vec::new();
         let contract = match workload {
-            Workload::Transfers => Address::ZERO,
+            Workload::Transfers | Workload::NewAccounts => Address::ZERO,
+            Workload::PlainReadings => chain.deploy(owner, tx_params, bytecode(PLAIN_READINGS_CODE)?)?,
             Workload::Erc20 | Workload::Reads | Workload::Traces => {
                 let mut code = bytecode(TOKEN_CODE)?;
                 code.extend(U256::from(u128::MAX).to_be_bytes::<32>());
@@ -131,17 +149,20 @@ impl PreparedWorkload {
             U256::from_be_slice(wallet.address.as_slice()) << 64 | U256::from(nonce * SLOTS_PER_WRITE)
         };
         self.slots = senders.iter().map(|wallet| first_slot(wallet, wallet.nonce)).take(SLOTS_CHECKED).collect();
+        if self.workload == Workload::NewAccounts {
+            // A sender's last transfer stands for its earlier ones.
+            self.recipients = senders.iter().map(|wallet| new_account(wallet, wallet.nonce + count - 1)).collect();
+            self.before.fill(U256::ZERO);
+            self.expected.fill(1);
+        }
         let this = &*self;
         let sign_all = |(index, wallet): (usize, &mut Wallet)| {
             let calls = (0..count).map(|round| {
                 let call = match this.workload {
                     Workload::FreshSlots => call(this.contract, WRITE, &[first_slot(wallet, wallet.nonce)]),
-                    Workload::Transfers => Call {
-                        to: TxKind::Call(this.recipients[target(index as u64, round)]),
-                        value: U256::from(1),
-                        gas: 0,
-                        input: Bytes::new(),
-                    },
+                    Workload::Transfers => one_wei(this.recipients[target(index as u64, round)]),
+                    Workload::NewAccounts => one_wei(new_account(wallet, wallet.nonce)),
+                    Workload::PlainReadings => store(this.contract, index as u64 * count + round),
                     Workload::Erc20 | Workload::Reads | Workload::Traces => {
                         transfer(this.contract, this.recipients[target(index as u64, round)], 1)
                     }
@@ -176,11 +197,25 @@ impl PreparedWorkload {
         requests.chunks(batch).map(|batch| serde_json::json!(batch).to_string().into_bytes()).collect()
     }
 
-    /// Checks that every recipient received the expected amount, or that the sampled slots were written.
+    /// Checks that every recipient received the expected amount, or that the contract has stored what was sent.
     pub(crate) fn verify(&self, chain: &mut NodeClient) -> Result<(), LoadError> {
-        if self.workload == Workload::FreshSlots {
-            return self.verify_slots(chain);
+        match self.workload {
+            Workload::FreshSlots => self.verify_slots(chain),
+            Workload::PlainReadings => self.verify_messages(chain),
+            _ => self.verify_balances(chain),
         }
+    }
+
+    fn verify_messages(&self, chain: &mut NodeClient) -> Result<(), LoadError> {
+        let sent = U256::from(self.expected.iter().sum::<u64>() * MESSAGES_PER_STORE);
+        let stored = chain.words(self.contract, &[call(self.contract, MESSAGES, &[]).input])?;
+        if stored != [sent] {
+            return Err(LoadError::Verification { reason: format!("{stored:?} of {sent} messages were stored") });
+        }
+        Ok(())
+    }
+
+    fn verify_balances(&self, chain: &mut NodeClient) -> Result<(), LoadError> {
         let after = self.balances(chain)?;
         for (index, recipient) in self.recipients.iter().enumerate() {
             let want = self.before[index] + U256::from(self.expected[index]);
@@ -206,13 +241,13 @@ impl PreparedWorkload {
 
     fn balances(&self, chain: &mut NodeClient) -> Result<Vec<U256>, LoadError> {
         match self.workload {
-            Workload::Transfers => chain.balances(&self.recipients),
+            Workload::Transfers | Workload::NewAccounts => chain.balances(&self.recipients),
             Workload::Erc20 | Workload::Reads | Workload::Traces => {
                 let balance_call =
                     |address: &Address| call(self.contract, BALANCE_OF, &[address.into_word().into()]).input;
                 chain.words(self.contract, &self.recipients.iter().map(balance_call).collect::<Vec<_>>())
             }
-            Workload::FreshSlots => Ok(Vec::new()),
+            Workload::FreshSlots | Workload::PlainReadings => Ok(Vec::new()),
         }
     }
 }
@@ -220,6 +255,23 @@ impl PreparedWorkload {
 /// Returns an address whose private key is unknown.
 fn recipient(index: u64) -> Address {
     Address::from_word(keccak256([b"load recipient".as_slice(), &index.to_be_bytes()].concat()))
+}
+
+/// Returns the recipient of a sender's transaction with this nonce.
+fn new_account(sender: &Wallet, nonce: u64) -> Address {
+    Address::from_word(keccak256([sender.address.as_slice(), &nonce.to_be_bytes()].concat()))
+}
+
+fn one_wei(to: Address) -> Call {
+    Call { to: TxKind::Call(to), value: U256::from(1), gas: 0, input: Bytes::new() }
+}
+
+/// Returns the `store` call with a number. No two messages of a run have the same word, so each one changes its slot.
+fn store(contract: Address, number: u64) -> Call {
+    let first = number * MESSAGES_PER_STORE;
+    let head = [first % DEVICES, 64, MESSAGES_PER_STORE];
+    let words = head.into_iter().chain(first + 1..=first + MESSAGES_PER_STORE);
+    call(contract, STORE, &words.map(U256::from).collect::<Vec<_>>())
 }
 
 fn transfer(token: Address, to: Address, value: u64) -> Call {

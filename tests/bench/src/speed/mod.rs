@@ -1,6 +1,6 @@
-//! The benchmarks that compare Pervade with PostgreSQL and anvil. `tests/users` has those of `make bench`.
+//! The benchmarks that compare Pervade with PostgreSQL, anvil and reth. `tests/users` has those of `make bench`.
 //!
-//! [`measure`] runs fleets, reads and transfers against the current binary, a baseline, and PostgreSQL or anvil in
+//! [`measure`] runs fleets, reads and transfers against the current binary, a baseline, and those programs in
 //! turn. [`scaling`] shows how the latency of a block grows with the number of validators and their distance.
 mod delays;
 mod scaling;
@@ -11,7 +11,10 @@ pub(crate) use table::{Figure, Target};
 
 use crate::{
     fleet_cost::{FleetHistory, Fleets, HistoryOptions, Release},
-    load::{LoadOptions, Program, Read, ReadLoad, ServerOptions, ServerUnderTest, receipt_latency_p99, run},
+    load::{
+        LoadOptions, MESSAGES_PER_STORE, Program, Read, ReadLoad, ServerOptions, ServerUnderTest, Workload,
+        receipt_latency_p99, run,
+    },
 };
 use eyre::{WrapErr, ensure};
 use pervade_tests::harness::{pervade_binary, require_optimized};
@@ -25,6 +28,8 @@ use tokio::runtime::Runtime;
 
 /// The block gas limit of a single node.
 const GAS_LIMIT: u64 = 1_000_000_000;
+/// The block period of a single node, except where it builds blocks on demand.
+const PERIOD: &str = "200ms";
 /// The duration of a latency measurement, as a multiple of the duration of a read measurement.
 const LATENCY_TIMES: u64 = 3;
 
@@ -34,6 +39,9 @@ pub struct SpeedOptions {
     /// Anvil binary to compare reads and transfers with
     #[arg(long, value_name = "FILE")]
     anvil: Option<PathBuf>,
+    /// Reth binary to compare reads, transfers and the plain contract with
+    #[arg(long, value_name = "FILE")]
+    reth: Option<PathBuf>,
     /// Another `pervade` binary to compare with. Without it, the targets that refer to it are not checked
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
@@ -46,8 +54,19 @@ pub struct SpeedOptions {
     /// Number of transfers per run
     #[arg(long, default_value_t = 50_000)]
     transfers: u64,
+    /// Number of transfers to new accounts per run
+    #[arg(long, default_value_t = 150_000)]
+    new_accounts: u64,
+    /// Number of messages that the plain contract stores per run
+    #[arg(long, default_value_t = 200_000)]
+    plain_messages: u64,
     /// Parts to run
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "fleet,large,sums,idle,reads,transfers,latency")]
+    #[arg(
+        long,
+        value_enum,
+        value_delimiter = ',',
+        default_value = "fleet,large,sums,idle,reads,transfers,accounts,plain,latency"
+    )]
     only: Vec<Part>,
     /// Columns to leave out
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -75,17 +94,22 @@ enum Part {
     Reads,
     /// Transfers on one node
     Transfers,
+    /// Transfers to new accounts on one node
+    Accounts,
+    /// Messages that a plain contract stores on one node
+    Plain,
     /// The time from a transaction to its receipt on one node
     Latency,
 }
 
 impl Part {
     const fn subjects(self) -> &'static [Subject] {
-        use Subject::{Baseline, Current, Reference, Tuned};
+        use Subject::{Baseline, Current, Reference, Reth, Tuned};
         match self {
             Self::Fleet => &[Tuned, Baseline, Current, Reference],
             Self::Large | Self::Quorum => &[Tuned, Baseline, Current],
-            Self::Reads | Self::Transfers => &[Current, Baseline, Reference],
+            Self::Reads | Self::Transfers => &[Current, Baseline, Reference, Reth],
+            Self::Accounts | Self::Plain => &[Current, Baseline, Reth],
             Self::Idle | Self::Sums | Self::Latency => &[Current, Baseline],
         }
     }
@@ -150,6 +174,7 @@ impl PartBench<'_> {
         let (program, binary) = match subject {
             Subject::Reference if self.part == Part::Fleet => return options.fleets.postgres(),
             Subject::Reference => (Program::Anvil, options.anvil.clone()),
+            Subject::Reth => (Program::Reth, options.reth.clone()),
             Subject::Baseline => (Program::Pervade, options.baseline.clone()),
             Subject::Current | Subject::Tuned => (Program::Pervade, Some(pervade_binary()?)),
         };
@@ -169,17 +194,10 @@ impl PartBench<'_> {
                 };
                 runtime.block_on(history.query())
             }
-            Part::Reads => reads(&start("250ms")?, options),
-            Part::Transfers => {
-                let server = start("250ms")?;
-                let report = run(&transfers(server.url(), server.pid(), options))?;
-                let cpu_us = report.cpu_s.map_or(f64::NAN, |cpu_s| cpu_s * 1e6 / report.count as f64);
-                Ok(vec![
-                    Figure::new("transfers per second", report.rate(), Target::NoLower),
-                    Figure::new("CPU, µs", cpu_us, Target::NoHigher),
-                    Figure::new("peak memory, MiB", report.peak_mib.unwrap_or(f64::NAN), Target::NoHigher),
-                ])
-            }
+            Part::Reads => reads(&start(PERIOD)?, options),
+            Part::Transfers => flood(&start(PERIOD)?, Workload::Transfers, options.transfers),
+            Part::Accounts => flood(&start(PERIOD)?, Workload::NewAccounts, options.new_accounts),
+            Part::Plain => flood(&start(PERIOD)?, Workload::PlainReadings, options.plain_messages),
             Part::Latency => Ok(vec![latency(start("0")?.url(), options)?]),
         }
     }
@@ -201,8 +219,21 @@ fn reads(server: &ServerUnderTest, options: &SpeedOptions) -> eyre::Result<Vec<F
     Ok(figures)
 }
 
-fn transfers(url: &str, pid: u32, options: &SpeedOptions) -> LoadOptions {
-    LoadOptions { url: url.into(), count: options.transfers, pid: Some(pid), ..LoadOptions::default() }
+/// Sends `count` transfers or messages as fast as the node takes them, and returns the figures for one of them.
+fn flood(server: &ServerUnderTest, workload: Workload, count: u64) -> eyre::Result<Vec<Figure>> {
+    let (unit, per_transaction) = match workload {
+        Workload::PlainReadings => ("messages", MESSAGES_PER_STORE),
+        _ => ("transfers", 1),
+    };
+    let count = count.div_ceil(per_transaction);
+    let url = server.url().to_owned();
+    let report = run(&LoadOptions { url, workload, count, pid: Some(server.pid()), ..LoadOptions::default() })?;
+    let cpu_us = report.cpu_s.map_or(f64::NAN, |cpu_s| cpu_s * 1e6 / (report.count * per_transaction) as f64);
+    Ok(vec![
+        Figure::new(&format!("{unit} per second"), report.rate() * per_transaction as f64, Target::NoLower),
+        Figure::new("CPU, µs", cpu_us, Target::NoHigher),
+        Figure::new("peak memory, MiB", report.peak_mib.unwrap_or(f64::NAN), Target::NoHigher),
+    ])
 }
 
 fn latency(url: &str, options: &SpeedOptions) -> eyre::Result<Figure> {

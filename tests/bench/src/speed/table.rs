@@ -16,6 +16,8 @@ pub(super) enum Subject {
     Baseline,
     /// PostgreSQL or anvil
     Reference,
+    /// Reth
+    Reth,
 }
 
 /// A condition on the medians of this build.
@@ -116,19 +118,21 @@ impl Results {
 
     /// Formats the columns that have values. `reference` is the name of [`Subject::Reference`].
     pub(super) fn table(&self, title: &str, reference: &str) -> String {
-        use Subject::{Baseline, Current, Reference, Tuned};
+        use Subject::{Baseline, Current, Reference, Reth, Tuned};
         let title = format!("{title}: median ± half of the range");
         let to_reference = format!("current/{reference}");
         type Cell = fn(&Row) -> Option<String>;
-        let columns: [(&str, Cell); 10] = [
+        let columns: [(&str, Cell); 12] = [
             (&title, |row| Some(row.name.clone())),
             ("baseline", |row| row.summary(Baseline)),
             ("current", |row| row.summary(Current)),
             ("tuned", |row| row.summary(Tuned)),
             (reference, |row| row.summary(Reference)),
+            ("reth", |row| row.summary(Reth)),
             ("current/baseline", |row| row.ratio(Current, Baseline)),
             ("tuned/baseline", |row| row.ratio(Tuned, Baseline)),
             (&to_reference, |row| row.ratio(Current, Reference)),
+            ("current/reth", |row| row.ratio(Current, Reth)),
             ("target", |row| Some(row.target.to_string())),
             ("", |row| row.is_met().map(|is_met| if is_met { "met" } else { "MISSED" }.to_owned())),
         ];
