@@ -1,5 +1,9 @@
 //! The types of `pervade_explain`.
-use alloc::{string::String, vec::Vec};
+use crate::Sentence;
+use alloc::{
+    string::{String, ToString},
+    vec::Vec,
+};
 use alloy_primitives::{B256, U256};
 use serde::{Deserialize, Serialize};
 
@@ -20,14 +24,21 @@ pub enum ExplainTarget {
 
 /// The stages between a device and a contract, in order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct PathExplanation {
     /// The stages that apply. Only the first one that fails has a problem.
     pub stages: Vec<PathStage>,
     /// The reasons why the readings may be wrong or incomplete even if no stage fails, such as a wrong clock.
     pub warnings: Vec<String>,
+    /// `warnings` as typed parts.
+    #[serde(default)]
+    pub warnings_parts: Vec<Sentence>,
     /// Further findings, and the reasons why counts are unknown.
     pub notes: Vec<String>,
+    /// `notes` as typed parts.
+    #[serde(default)]
+    pub notes_parts: Vec<Sentence>,
     /// The triggers that were examined, newest first, each with its own findings.
     #[serde(default)]
     pub triggers: Vec<ExplainedTrigger>,
@@ -62,12 +73,26 @@ pub struct PathStage {
 
 /// The failure of a `PathStage`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
 pub struct StageProblem {
     /// The cause.
     pub reason: String,
+    /// `reason` as typed parts.
+    #[serde(default)]
+    pub reason_parts: Sentence,
     /// The next step.
     pub fix: String,
+    /// `fix` as typed parts.
+    #[serde(default)]
+    pub fix_parts: Sentence,
+}
+
+impl StageProblem {
+    /// Returns a cause with its next step.
+    pub fn new(reason: Sentence, fix: Sentence) -> Self {
+        Self { reason: reason.to_string(), reason_parts: reason, fix: fix.to_string(), fix_parts: fix }
+    }
 }
 
 /// A gateway's counts of the messages of one thing or fleet, since the gateway started.

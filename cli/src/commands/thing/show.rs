@@ -110,7 +110,7 @@ pub(super) async fn show(args: &NameArgs) -> Result<(), CliError> {
     // A client that may not call the method still gets the rest.
     let path: PathExplanation = node.call("pervade_explain", json!([{ "thing": name }])).await.unwrap_or_default();
     for ExplainedTrigger { id, problems, warnings } in path.triggers {
-        for StageProblem { reason, fix } in problems {
+        for StageProblem { reason, fix, .. } in problems {
             print_field("problem", &format!("trigger {id}: {reason}; {fix}").replace(char::is_control, " "));
         }
         for warning in warnings {

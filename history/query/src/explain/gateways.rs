@@ -1,11 +1,12 @@
 //! The stages that happen in gateways.
-use super::{PathBuilder, problem, thing::Device};
+use super::{PathBuilder, count, problem, thing::Device};
 use crate::{HistoryError, HistoryStores};
 use alloy_primitives::Address;
 use pervade_contracts::fleet;
 use pervade_evm_ext::governance;
 use pervade_rpc_types::{
-    GatewayContact, GatewayStatus, IntakeStatus, MessageRejection, SourceState, StageProblem, TrustLevel,
+    GatewayContact, GatewayStatus, IntakeStatus, MessageRejection, Part, SourceState, StageProblem, TrustLevel,
+    sentence,
 };
 
 /// The maximum number of a gateway's rejections that become notes.
@@ -27,7 +28,7 @@ pub(super) fn connect(
     for gateway in gateways {
         if is_barred(path.stores, *gateway)? {
             problems.extend(problem(
-                format!("gateway {gateway} is revoked, or its member is expelled or may not send transactions"),
+                sentence!("gateway {} is revoked, or its member is expelled or may not send transactions", gateway),
                 "replace a revoked key with `pervade member rotate gateway`, or move to another gateway with `pervade \
                  gateway replace`",
             ));
@@ -36,22 +37,24 @@ pub(super) fn connect(
         match contacts.iter().find(|contact| contact.status.account == *gateway) {
             None => match outdated_key(path.stores, &contacts, *gateway)? {
                 Some(old) => problems.extend(problem(
-                    format!(
-                        "gateway {gateway} has not contacted this node, but its member's revoked gateway {old} has"
+                    sentence!(
+                        "gateway {} has not contacted this node, but its member's revoked gateway {} has",
+                        gateway,
+                        old
                     ),
                     "restore gateway.json from a backup made after its last rotation, or stop the revoked gateway",
                 )),
                 None => unknown.extend(problem(
-                    format!("gateway {gateway} has not contacted this node"),
+                    sentence!("gateway {} has not contacted this node", gateway),
                     "start it, assign another with `pervade thing add --gateway`, or ask the node that it uses",
                 )),
             },
             Some(contact) if !contact.connected => problems.extend(problem(
-                format!("gateway {gateway} has lost its connection to this node"),
+                sentence!("gateway {} has lost its connection to this node", gateway),
                 "check that it is running and can reach the node",
             )),
             Some(contact) if contact.status.tenant_of(owner).is_none() => problems.extend(problem(
-                format!("gateway {gateway} does not serve the owner {owner}"),
+                sentence!("gateway {} does not serve the owner {}", gateway, owner),
                 "add the owner to `tenants` in the gateway's configuration",
             )),
             Some(contact) => {
@@ -70,7 +73,7 @@ pub(super) fn connect(
         _ => None,
     };
 
-    problems.for_each(|StageProblem { reason, fix }| path.note(format!("{reason}; {fix}")));
+    problems.for_each(|problem| path.note_problem(&problem));
     path.stage(
         "connected",
         (!is_unknown).then_some(working as u64),
@@ -117,13 +120,13 @@ pub(super) fn blocked(status: &GatewayStatus, owner: Address) -> Option<StagePro
 pub(super) fn not_enrolled(id: &str) -> Option<StageProblem> {
     let fix = "run `pervade fleet enroll`, or admit new devices with `pervade fleet add --admit`; then publish the kept \
                messages with `pervade thing replay`";
-    problem(format!("device {id} is not enrolled, so its messages are not published"), fix)
+    problem(sentence!("device {} is not enrolled, so its messages are not published", Part::text(id)), fix)
 }
 
 fn held_back(status: &GatewayStatus, text: &str) -> Option<StageProblem> {
     let (reason, fix) =
         text.split_once("; ").unwrap_or((text, "the gateway continues by itself once that is resolved"));
-    problem(format!("gateway {} is held back: {reason}", status.account), fix).filter(|_| !text.is_empty())
+    problem(sentence!("gateway {} is held back: {}", status.account, reason), fix).filter(|_| !text.is_empty())
 }
 
 /// The reports of a device's gateways.
@@ -153,18 +156,21 @@ impl Reports {
         path.stage("received", received, format!("messages{whose} since the gateway started"), failure);
 
         for MessageRejection { messages, reason, device, .. } in reports.rejections(device).take(REJECTIONS_MAX) {
-            let origin =
-                if device.is_empty() || *device == thing.id { String::new() } else { format!(" from {device}") };
-            path.note(format!("{messages} reported so far{origin}: {reason}"));
+            let is_of_another = !device.is_empty() && *device != thing.id;
+            let origin = is_of_another.then(|| sentence!(" from {}", Part::text(device)));
+            path.note(sentence!("{} reported so far{}: {}", count(messages), origin, Part::text(reason)));
         }
 
         for status in &reports.0 {
             let IntakeStatus { dead_letters, evicted, replayed, .. } =
                 status.intake.get(&device.source()).cloned().unwrap_or_default();
             if [dead_letters, evicted, replayed] != [0; 3] {
-                let gateway = status.account;
-                let text = format!(
-                    "dead letters at gateway {gateway}: {dead_letters} kept, {replayed} replayed, {evicted} evicted"
+                let text = sentence!(
+                    "dead letters at gateway {}: {} kept, {} replayed, {} evicted",
+                    status.account,
+                    count(dead_letters),
+                    count(replayed),
+                    count(evicted)
                 );
                 if dead_letters > 0 || evicted > 0 {
                     path.warn(text);
@@ -204,7 +210,7 @@ impl Reports {
                  `pervade thing add`, and publish the kept messages with `pervade thing replay`"
             }
         };
-        problem(reason, fix)
+        problem(Part::text(reason), fix)
     }
 
     /// Returns the reason why the gateways do not publish the device's messages.
@@ -227,8 +233,9 @@ impl Reports {
         let is_of_fleet = thing.fleet.is_some() || thing.private_fleet || fleet::split_placeholder(&thing.id).is_some();
         let kept = self.counts(device).map_or(0, |counts| counts.dead_letters);
         problem(
-            format!(
-                "the gateway keeps {kept} unpublished messages of the fleet, such as those from before an approval"
+            sentence!(
+                "the gateway keeps {} unpublished messages of the fleet, such as those from before an approval",
+                count(kept)
             ),
             "replay them on the fleet's page in the explorer, or with `pervade thing replay`",
         )
@@ -242,10 +249,14 @@ fn unsubscribed(status: &GatewayStatus, device: &Device) -> Option<StageProblem>
     if let Some(error) = status.subscription_errors.iter().find(|error| error.thing == source) {
         let fix = "correct the address with `pervade thing add`, or the gateway's allow list and credentials; \
                    `pervade gateway try` tests them";
-        return problem(format!("gateway {gateway} cannot subscribe to {}: {}", error.affordance, error.reason), fix);
+        let (affordance, reason) = (Part::text(&error.affordance), Part::text(&error.reason));
+        return problem(sentence!("gateway {} cannot subscribe to {}: {}", gateway, affordance, reason), fix);
     }
     if status.sources.iter().any(|it| it.thing == source && it.state != SourceState::Connected) {
-        return problem(format!("gateway {gateway} is still connecting to the source"), "ask again in a few seconds");
+        return problem(
+            sentence!("gateway {} is still connecting to the source", gateway),
+            "ask again in a few seconds",
+        );
     }
     if status.intake.contains_key(&source) {
         return None;
@@ -255,6 +266,6 @@ fn unsubscribed(status: &GatewayStatus, device: &Device) -> Option<StageProblem>
     let fix =
         "unless the thing is new or only for requests, add a form with \"op\": \"observeproperty\" to its description";
     private.or_else(|| {
-        problem(format!("gateway {gateway} has no subscription for it"), fix).filter(|_| !device.has_data())
+        problem(sentence!("gateway {} has no subscription for it", gateway), fix).filter(|_| !device.has_data())
     })
 }

@@ -10,7 +10,7 @@ use pervade_contracts::{
     IThings::{Trigger, TriggerKind},
 };
 use pervade_evm_ext::mapping;
-use pervade_rpc_types::{KeyType, StageProblem, TrustLevel};
+use pervade_rpc_types::{KeyType, Part, Sentence, StageProblem, TrustLevel, sentence};
 use pervade_semantics::SemanticModel;
 use pervade_storage::{IndexedObservation, ObservationRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,13 +50,13 @@ fn passes(filter: B256, value: B256) -> bool {
     filter.is_zero() || filter == value
 }
 
-fn list<T: ToString>(items: impl Iterator<Item = T>) -> String {
+fn list<T: ToString>(items: impl Iterator<Item = T>) -> Part {
     let distinct: BTreeSet<_> = items.map(|item| item.to_string()).collect();
-    distinct.into_iter().take(LISTED_MAX).collect::<Vec<_>>().join(", ")
+    Part::text(distinct.into_iter().take(LISTED_MAX).collect::<Vec<_>>().join(", "))
 }
 
-fn recreate(reason: impl Into<String>, with: &str) -> Option<StageProblem> {
-    problem(reason, format!("create the trigger again with {with}"))
+fn recreate(reason: impl Into<Sentence>, with: impl Into<Sentence>) -> Option<StageProblem> {
+    problem(reason, sentence!("create the trigger again with {}", with.into()))
 }
 
 impl<'a> Matcher<'a> {
@@ -106,8 +106,8 @@ impl<'a> Matcher<'a> {
         current.retain(|(id, _)| passes(config.mappingId, **id) || continuations.contains(*id));
         if current.is_empty() {
             return recreate(
-                format!("the thing does not use the mapping {}", config.mappingId),
-                &format!("zero or {ids}"),
+                sentence!("the thing does not use the mapping {}", config.mappingId),
+                sentence!("zero or {}", ids),
             );
         }
 
@@ -115,16 +115,17 @@ impl<'a> Matcher<'a> {
             list(current.iter().map(|(_, stored)| format!("{} ({})", stored.model.id, stored.definition.iri())));
         current.retain(|(_, stored)| config.property.is_zero() || stored.model.includes(config.model));
         if current.is_empty() {
-            return recreate(format!("the thing does not use the model {}", config.model), &models);
+            return recreate(sentence!("the thing does not use the model {}", config.model), models);
         }
 
         let properties = || current.iter().flat_map(|(_, stored)| stored.definition.properties());
         let selected = || properties().filter(|property| passes(config.property, property.id));
         if selected().next().is_none() {
-            let with = format!("the keccak256 hash of one of {}", list(properties().map(|property| &property.iri)));
-            return recreate(format!("the model has no property {}", config.property), &with);
+            let with = sentence!("the keccak256 hash of one of {}", list(properties().map(|property| &property.iri)));
+            return recreate(sentence!("the model has no property {}", config.property), with);
         }
-        let reason = format!("its kind cannot evaluate the type of {}", list(selected().map(|property| &property.iri)));
+        let reason =
+            sentence!("its kind cannot evaluate the type of {}", list(selected().map(|property| &property.iri)));
         recreate(reason, "a number for a limit, or a position for an area")
             .filter(|_| !selected().any(|property| accepts(config, property.kind as u8)))
     }
@@ -169,10 +170,10 @@ impl<'a> Matcher<'a> {
                 "a lower minTrustLevel, or have the device sign",
             ),
         );
-        let subjects = format!("zero or {}", list(all.iter().map(|it| it.record.subject)));
+        let subjects = sentence!("zero or {}", list(all.iter().map(|it| it.record.subject)));
         keep(
             &|it| passes(config.subject, it.record.subject),
-            recreate(format!("no reading has the subject {}", config.subject), &subjects),
+            recreate(sentence!("no reading has the subject {}", config.subject), subjects),
         );
         let period = config.startTime..if config.endTime == 0 { u64::MAX } else { config.endTime };
         keep(

@@ -11,6 +11,7 @@ use pervade_contracts::{
 };
 use pervade_evm_ext::mapping;
 use pervade_private_access::decode_log;
+use pervade_rpc_types::{Part, Sentence, sentence};
 use pervade_semantics::{EventTime, Explanation, TimeSource, WorkCounter};
 use pervade_storage::{IndexedObservation, TransactionLocation};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,7 @@ pub(super) fn examine(path: &mut PathBuilder<'_>, device: &Device) -> Result<(),
     let newest = newest_of_each(readings);
 
     let mut sources = Vec::from_iter(newest.iter().map(|reading| reading.record.source));
-    let mut found = BTreeMap::<String, Vec<B256>>::new();
+    let mut found = BTreeMap::<Sentence, Vec<B256>>::new();
     if device.thing.private {
         let Some(mut view) = PrivateView::if_available(stores, path.has_private_role) else {
             path.note("the newest message is not examined, because the private store is not up to date");
@@ -59,15 +60,15 @@ pub(super) fn examine(path: &mut PathBuilder<'_>, device: &Device) -> Result<(),
         ));
     }
     for (warning, affected) in found {
-        let mut whose = String::new();
+        let mut whose = Sentence::default();
         if let Some(first) = affected.first().filter(|first| **first != own) {
             let thing = find_thing(stores, &stores.storage().latest_view(), *first, path.has_private_role)?;
-            whose = format!(" of {}", thing.map_or_else(|| first.to_string(), |thing| thing.id));
+            whose = sentence!(" of {}", thing.map_or_else(|| Part::hex(first), |thing| Part::text(thing.id)));
         }
         if affected.len() > 1 {
-            whose = format!("{whose} and {} more", affected.len() - 1);
+            whose = sentence!("{} and {} more", whose, affected.len() - 1);
         }
-        path.warn(format!("in the newest message{whose}, {warning}"));
+        path.warn(sentence!("in the newest message{}, {}", whose, warning));
     }
     Ok(())
 }
@@ -78,9 +79,14 @@ fn newest_of_each(readings: &[IndexedObservation]) -> Vec<&IndexedObservation> {
     readings.iter().filter(|reading| seen.insert(reading.record.source)).take(DEVICES_MAX).collect()
 }
 
+/// These warnings quote the payload's member names, so they count as a user's text.
+fn mapping_warnings(explained: &Explanation) -> Vec<Sentence> {
+    explained.warnings().into_iter().map(|warning| Part::text(warning).into()).collect()
+}
+
 /// The reason for a rejection is left out, because it can quote the payload.
-fn private_warnings(explained: &Explanation) -> Vec<String> {
-    let mut warnings = explained.warnings();
+fn private_warnings(explained: &Explanation) -> Vec<Sentence> {
+    let mut warnings = mapping_warnings(explained);
     if explained.result.as_ref().is_ok_and(|decoded| !decoded.rejected.is_empty()) {
         warnings.push("only a part of the payload counts; try one with `pervade mapping run --explain`".into());
     }
@@ -88,7 +94,7 @@ fn private_warnings(explained: &Explanation) -> Vec<String> {
 }
 
 /// Examines the message that a public reading has come from.
-fn public_warnings(path: &mut PathBuilder<'_>, reading: &IndexedObservation) -> Result<Vec<String>, HistoryError> {
+fn public_warnings(path: &mut PathBuilder<'_>, reading: &IndexedObservation) -> Result<Vec<Sentence>, HistoryError> {
     let stores = path.stores;
     let record = &reading.record;
     let block_ms = stores.storage().header(reading.block)?.map_or(0, |it| it.timestamp.saturating_mul(1_000));
@@ -101,26 +107,30 @@ fn public_warnings(path: &mut PathBuilder<'_>, reading: &IndexedObservation) -> 
         ));
         let is_substitute = record.time_source == TimeSource::Fallback as u8;
         let warning = "no bill will count a reading whose time is missing or implausible, as here";
-        return Ok(Vec::from_iter(is_substitute.then(|| warning.to_owned())));
+        return Ok(Vec::from_iter(is_substitute.then(|| warning.into())));
     };
 
     let time = EventTime::of_message(message.time_ms, block_ms);
     let explained = stored.mapping.explain(record.source, &message.payload, time.ms, &mut WorkCounter::default());
-    let mut warnings = explained.warnings();
+    let mut warnings = mapping_warnings(&explained);
     let rejected = explained.result.iter().find_map(|decoded| decoded.rejected.first());
-    warnings.extend(rejected.map(|it| format!("only a part of the payload counts: {}: {}", it.rule, it.reason)));
+    warnings.extend(rejected.map(|it| {
+        sentence!("only a part of the payload counts: {}", Part::text(format!("{}: {}", it.rule, it.reason)))
+    }));
 
     // A device that signs dates the message itself, which no mapping can correct.
     let delay_seconds = block_ms.saturating_sub(message.time_ms) / 1_000;
+    let delay = Part::duration(delay_seconds).spelled(format!("{delay_seconds} s"));
     if time.source == TimeSource::Fallback && record.time_source == TimeSource::Fallback as u8 {
-        warnings.push(format!(
-            "no bill will count these readings: the message's own time is {delay_seconds} s behind the chain; set the \
-             device's clock"
+        warnings.push(sentence!(
+            "no bill will count these readings: the message's own time is {} behind the chain; set the device's clock",
+            delay
         ));
     } else if delay_seconds > DELAY_SECONDS_MAX {
-        warnings.push(format!(
-            "the message's own time is {delay_seconds} s behind the chain; unless it was delayed or replayed, set the \
-             clock of the device or its gateway"
+        warnings.push(sentence!(
+            "the message's own time is {} behind the chain; unless it was delayed or replayed, set the clock of the \
+             device or its gateway",
+            delay
         ));
     }
     Ok(warnings)

@@ -18,7 +18,9 @@ use alloy_sol_types::{Revert, SolError, SolEvent, sol};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::explain_revert;
 use pervade_private_access::decode_log;
-use pervade_rpc_types::{ExplainTarget, GatewayContact, PathExplanation, PathStage, StageProblem};
+use pervade_rpc_types::{
+    ExplainTarget, GatewayContact, Part, PathExplanation, PathStage, Sentence, StageProblem, sentence,
+};
 use pervade_storage::LogFilter;
 
 /// Explains a thing, a trigger or a request. `contacts` returns the gateways that have connected to this node.
@@ -47,18 +49,25 @@ struct PathBuilder<'a> {
 impl PathBuilder<'_> {
     /// Adds a stage. Its problem becomes a note if an earlier stage has failed.
     fn stage(&mut self, name: &str, count: Option<u64>, counted: impl Into<String>, mut problem: Option<StageProblem>) {
-        if let Some(StageProblem { reason, fix }) = problem.take_if(|_| self.has_failed()) {
-            self.note(format!("{reason}; {fix}"));
+        if let Some(problem) = problem.take_if(|_| self.has_failed()) {
+            self.note_problem(&problem);
         }
         self.found.stages.push(PathStage { name: name.into(), count, counted: counted.into(), problem });
     }
 
-    fn note(&mut self, text: impl Into<String>) {
-        self.found.notes.push(text.into());
+    fn note(&mut self, note: impl Into<Sentence>) {
+        let note = note.into();
+        self.found.notes.push(note.to_string());
+        self.found.notes_parts.push(note);
     }
 
-    fn warn(&mut self, text: String) {
-        self.found.warnings.push(text);
+    fn note_problem(&mut self, problem: &StageProblem) {
+        self.note(sentence!("{}; {}", problem.reason_parts, problem.fix_parts));
+    }
+
+    fn warn(&mut self, warning: Sentence) {
+        self.found.warnings.push(warning.to_string());
+        self.found.warnings_parts.push(warning);
     }
 
     fn has_failed(&self) -> bool {
@@ -67,8 +76,13 @@ impl PathBuilder<'_> {
 }
 
 #[allow(clippy::unnecessary_wraps, reason = "it is the result of the checks that find a problem")]
-fn problem(reason: impl Into<String>, fix: impl Into<String>) -> Option<StageProblem> {
-    Some(StageProblem { reason: reason.into(), fix: fix.into() })
+fn problem(reason: impl Into<Sentence>, fix: impl Into<Sentence>) -> Option<StageProblem> {
+    Some(StageProblem::new(reason.into(), fix.into()))
+}
+
+/// Returns a count, which unlike an ID gets separators of thousands.
+fn count(count: impl ToString) -> Part {
+    Part::number(count, "")
 }
 
 /// Returns the newest events of the Things precompile with these indexed arguments, each with its block number.
@@ -94,13 +108,13 @@ sol! {
 }
 
 /// Describes the end of an action or a callback, given its revert data.
-fn failed_call(output: &[u8]) -> String {
+fn failed_call(output: &[u8]) -> Sentence {
     if output.is_empty() {
         return "ran out of gas, or reverted without a reason".into();
     }
     if let Ok(MissingValue { property }) = MissingValue::abi_decode(output) {
-        return format!("reverted, because the message has no value for the property {property}");
+        return sentence!("reverted, because the message has no value for the property {}", property);
     }
     let reason = explain_revert(output).or_else(|| Revert::abi_decode(output).ok().map(|revert| revert.reason));
-    format!("reverted with {}", reason.unwrap_or_else(|| hex::encode_prefixed(output)))
+    sentence!("reverted with {}", reason.map_or_else(|| Part::hex(hex::encode_prefixed(output)), Part::text))
 }

@@ -4,7 +4,7 @@ use crate::{HistoryError, things::decode_enum};
 use alloy_primitives::U256;
 use pervade_contracts::IThings::CallbackFailed;
 use pervade_evm_ext::things;
-use pervade_rpc_types::{RequestOperation, RequestStatus};
+use pervade_rpc_types::{Part, RequestOperation, RequestStatus, sentence};
 
 const TRY: &str = "run the operation with `pervade gateway try` and the gateway's configuration";
 
@@ -37,11 +37,11 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), Histor
         _ => cause(request.code, is_read),
     };
 
-    let detail = attempt.map(|attempt| format!(": {}", attempt.reason)).unwrap_or_default();
+    let detail = attempt.map(|attempt| sentence!(": {}", Part::text(&attempt.reason)));
     for name in ["received", "decoded"] {
         let failure = failure.filter(|(stage, ..)| *stage == name && !path.has_failed());
         let has_passed = is_reported && failure.is_none() && !path.has_failed();
-        let failure = failure.and_then(|(_, reason, fix)| problem(format!("{reason}{detail}"), fix));
+        let failure = failure.and_then(|(_, reason, fix)| problem(sentence!("{}{}", reason, detail), fix));
         path.stage(name, Some(has_passed.into()), "of 1 response", failure);
     }
     path.stage("committed", Some(is_reported.into()), "of 1 outcome", blocked);
@@ -50,7 +50,7 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), Histor
         RequestStatus::Parked => {
             let output = newest::<CallbackFailed>(stores, &[&[id.into()]], 1)?.pop();
             let end = output.map_or_else(|| "failed or could not run".into(), |(_, event)| failed_call(&event.output));
-            problem(format!("the callback {end}"), "remove the cause, and call retryCallback")
+            problem(sentence!("the callback {}", end), "remove the cause, and call retryCallback")
         }
         RequestStatus::Settled => problem(
             "the callback is queued",

@@ -1,8 +1,8 @@
 //! Notices a device that has stopped reporting, by comparing its silence with its usual pauses.
 use super::{PathBuilder, thing::Device};
 use crate::HistoryError;
-use jiff::SignedDuration;
 use pervade_host::clock::unix_seconds;
+use pervade_rpc_types::{Part, sentence};
 use std::collections::BTreeSet;
 
 /// The shortest silence that is pointed out, in seconds.
@@ -26,10 +26,10 @@ pub(super) fn examine(path: &mut PathBuilder<'_>, device: &Device) -> Result<(),
     // An idle development chain has no recent block, and its time can also be ahead of the clock.
     let now = unix_seconds().max(storage.head().header().timestamp);
     if let Some(seconds) = unusual_silence(&arrivals, &measured, now) {
-        let silence = SignedDuration::from_mins(i64::try_from(seconds / 60).unwrap_or_default());
-        path.warn(format!(
-            "it is silent: no reading has reached the chain for {silence:#}; unless it reports only changes, check its \
-             power and its network"
+        path.warn(sentence!(
+            "it is silent: no reading has reached the chain for {}; unless it reports only changes, check its power \
+             and its network",
+            Part::duration(seconds / 60 * 60)
         ));
     }
     Ok(())

@@ -13,7 +13,7 @@ use pervade_contracts::{
 };
 use pervade_evm_ext::mapping;
 use pervade_private_store::Definition;
-use pervade_rpc_types::{GapReason, KeyType, RegisteredThing, StageProblem, TrustLevel};
+use pervade_rpc_types::{GapReason, KeyType, Part, RegisteredThing, StageProblem, TrustLevel, sentence};
 use pervade_storage::IndexedObservation;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -112,7 +112,7 @@ impl Device {
         for id in self.mappings.iter().flatten().take(MAPPINGS_MAX) {
             if mapping(stores.spec(), stores.storage().latest_view(), *id)?.is_none() {
                 let fix = "repeat `pervade thing add` with --mapping, which defines it";
-                failure = problem(format!("the description names the mapping {id}, which is not defined"), fix);
+                failure = problem(sentence!("the description names the mapping {}, which is not defined", id), fix);
             }
         }
         let rejected = self.gap.filter(|gap| gap.is_rejection());
@@ -169,7 +169,7 @@ impl Device {
         let rejected = newest::<MessageRejected>(path.stores, &[&[self.thing.thing]], 1)?.pop();
         let Some((block, event)) = rejected.filter(|(block, _)| Some(*block) > last) else { return Ok(None) };
         let reason = explain_revert(&event.reason).unwrap_or_else(|| event.reason.to_string());
-        let reason = format!("the chain rejected a message in block {block}: {reason}");
+        let reason = sentence!("the chain rejected a message in block {}: {}", block, Part::text(reason));
         if event.code == REPLAYED || self.readings.is_none() || Some(block) < accepted {
             path.note(reason);
             return Ok(None);

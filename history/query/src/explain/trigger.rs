@@ -1,6 +1,6 @@
 //! The stages from the chain to a trigger's contract.
 use super::{
-    PathBuilder, failed_call,
+    PathBuilder, count, failed_call,
     matching::{Matcher, needs_readings},
     newest, problem,
     thing::Device,
@@ -17,7 +17,7 @@ use pervade_contracts::IThings::{
     TriggerSuspended, Triggered, triggerOfReturn,
 };
 use pervade_evm_ext::{canonical::value_json, things};
-use pervade_rpc_types::{ExplainedTrigger, StageProblem};
+use pervade_rpc_types::{ExplainedTrigger, Part, Sentence, StageProblem, sentence};
 use pervade_semantics::write_rfc3339;
 use pervade_storage::ObservationRecord;
 use std::collections::BTreeSet;
@@ -74,7 +74,7 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), Histor
         device.explain(path, needs_readings(config))?;
     }
     if !config.otherThing.is_zero() {
-        path.note(format!("the trigger also depends on thing {}", config.otherThing));
+        path.note(sentence!("the trigger also depends on thing {}", config.otherThing));
     }
     let matcher = device.as_ref().map(|device| Matcher::new(stores, device)).transpose()?;
     let findings = watch.examine(stores, matcher.as_ref(), CALLS_MAX)?;
@@ -109,10 +109,10 @@ pub(super) fn explain_all(path: &mut PathBuilder<'_>, device: &Device) -> Result
             });
             // A stage has room for one problem, so the others become notes.
             let is_first = finding.fault.is_some() && total.fault.is_none();
-            let Some(StageProblem { reason, fix }) = finding.fault.or(finding.idle) else { continue };
+            let Some(found) = finding.fault.or(finding.idle) else { continue };
             match is_first {
-                true => total.fault = problem(format!("trigger {}: {reason}", watch.id), fix),
-                false => path.note(format!("trigger {}: {reason}", watch.id)),
+                true => total.fault = problem(watch.labeled(&found.reason_parts), found.fix_parts),
+                false => path.note(watch.labeled(&found.reason_parts)),
             }
         }
     }
@@ -166,6 +166,10 @@ impl Watch {
         Ok(watches)
     }
 
+    fn labeled(&self, finding: &Sentence) -> Sentence {
+        sentence!("trigger {}: {}", self.id.to_string(), finding)
+    }
+
     /// Lists the trigger with its faults. Warns of what its newest calls show to be lost, and of low funds.
     fn report(&self, path: &mut PathBuilder<'_>, findings: &[Finding], calls_max: usize) -> Result<(), HistoryError> {
         let stores = path.stores;
@@ -181,13 +185,14 @@ impl Watch {
             true => "a contract that waits for missing numbers needs the device to send those messages again",
             false => "look for a missed excursion or meeting with `pervade thing history`",
         };
-        let interrupted = interruption(kinds).map(|cause| format!("{cause}; {advice}"));
+        let interrupted = interruption(kinds).map(|cause| sentence!("{}; {}", cause, advice));
 
         let warnings =
             Vec::from_iter([interrupted, self.earlier_failures(&calls), self.low_funds(stores)?].into_iter().flatten());
-        for text in &warnings {
-            path.warn(format!("trigger {}: {text}", self.id));
+        for warning in &warnings {
+            path.warn(self.labeled(warning));
         }
+        let warnings = warnings.iter().map(Sentence::to_string).collect();
 
         let problems = findings.iter().filter_map(|finding| finding.fault.clone()).collect();
         path.found.triggers.push(ExplainedTrigger { id: self.id, problems, warnings });
@@ -195,29 +200,32 @@ impl Watch {
     }
 
     /// Describes the funds of an active trigger's contract, if they pay for only a few more calls.
-    fn low_funds(&self, stores: &HistoryStores) -> Result<Option<String>, HistoryError> {
+    fn low_funds(&self, stores: &HistoryStores) -> Result<Option<Sentence>, HistoryError> {
         if self.state.status != TriggerStatus::Active {
             return Ok(None);
         }
         let owner = self.state.owner;
         let resume = format!("run `pervade thing resume {} --value AMOUNT`", self.id);
         if !self.delivery.debt.is_zero() {
-            return Ok(Some(format!("{owner} is out of funds, and {}; {resume}", self.credit())));
+            return Ok(Some(sentence!("{} is out of funds, and {}; {}", owner, self.credit(), resume)));
         }
         Ok(few_funded_calls(stores, self.id, &self.state)?.map(|calls| {
-            format!(
-                "{owner} is low on funds, which cover {calls} more of its calls at their gas limit before it is \
-                 suspended; {resume}"
+            sentence!(
+                "{} is low on funds, which cover {} more of its calls at their gas limit before it is suspended; {}",
+                owner,
+                count(calls),
+                resume
             )
         }))
     }
 
     /// Says how long the trigger is evaluated without funds.
-    fn credit(&self) -> String {
+    fn credit(&self) -> Sentence {
         match self.delivery.creditUntil {
             0 => "its readings are still evaluated".into(),
             until => {
-                format!("its readings are evaluated on credit until {}", write_rfc3339(until.saturating_mul(1_000)))
+                let until = Part::time(until, write_rfc3339(until.saturating_mul(1_000)));
+                sentence!("its readings are evaluated on credit until {}", until)
             }
         }
     }
@@ -244,7 +252,7 @@ impl Watch {
     }
 
     /// Describes the failed firings among calls that have the newest first. The stage `delivered` reports the very newest.
-    fn earlier_failures(&self, calls: &[(u64, Triggered)]) -> Option<String> {
+    fn earlier_failures(&self, calls: &[(u64, Triggered)]) -> Option<Sentence> {
         let firings = Vec::from_iter(calls.iter().filter(|(_, call)| call.firing.number != 0));
         let newest = firings.first()?.1.firing.number;
         // Each number counts once, by the outcome of its last call.
@@ -256,10 +264,12 @@ impl Watch {
             true => format!("run {}", self.command("retry")),
             false => "it is not repeated, so find its reading with `pervade thing history`".into(),
         };
-        Some(format!(
-            "its action has failed for {} of the earlier firings, last for number {} in block {block}; {remedy}",
+        Some(sentence!(
+            "its action has failed for {} of the earlier firings, last for number {} in block {}; {}",
             failed.len(),
-            call.firing.number
+            call.firing.number,
+            block,
+            remedy
         ))
     }
 
@@ -304,11 +314,14 @@ impl Watch {
             TriggerStatus::Suspended => {
                 match newest::<TriggerSuspended>(stores, &[&[self.id.into()]], 1)?.pop().map(|(_, it)| it.reason) {
                     Some(SuspensionReason::NotAuthorized) => problem(
-                        format!("it is suspended, because {owner} has no watch grant or may not run scheduled calls"),
+                        sentence!(
+                            "it is suspended, because {} has no watch grant or may not run scheduled calls",
+                            owner
+                        ),
                         format!("run `pervade thing grant`, and then `{resume}`"),
                     ),
                     Some(_) => problem(
-                        format!("it is suspended, because {owner} is out of funds or quota"),
+                        sentence!("it is suspended, because {} is out of funds or quota", owner),
                         format!("run `{resume} --value AMOUNT`"),
                     ),
                     None => problem(
@@ -328,31 +341,36 @@ impl Watch {
 
         let fault = if self.delivery.paused && self.delivery.evaluates {
             problem(
-                format!("{queued} calls wait, because {} is out of funds; {}", self.state.owner, self.credit()),
+                sentence!(
+                    "{} calls wait, because {} is out of funds; {}",
+                    count(queued),
+                    self.state.owner,
+                    self.credit()
+                ),
                 format!("run `pervade thing resume {} --value AMOUNT`", self.id),
             )
         } else if is_priced_out(stores, &self.state) {
-            let base_fee = base_fee(stores);
+            let base_fee = Part::number(base_fee(stores), "wei");
             problem(
-                format!("its calls are postponed, because the base fee of {base_fee} wei exceeds its maxFeePerGas"),
+                sentence!("its calls are postponed, because the base fee of {} exceeds its maxFeePerGas", base_fee),
                 "wait for the fee to fall, or create the trigger again with a higher cap",
             )
         } else if (failed > 0 || calls.first().is_some_and(|(_, call)| !call.succeeded))
             && let Some((block, failure)) = newest::<ActionFailed>(stores, &[&id], 1)?.pop()
         {
-            let mut reason = format!("in block {block}, its action {}", failed_call(&failure.output));
+            let mut reason = sentence!("in block {}, its action {}", block, failed_call(&failure.output));
             if blocked > 0 {
-                reason += &format!("; {blocked} messages wait for it to succeed");
+                reason.push(sentence!("; {} messages wait for it to succeed", count(blocked)));
             } else if failed > 0 {
-                reason += &format!("; {failed} failed firings wait for a retry");
+                reason.push(sentence!("; {} failed firings wait for a retry", count(failed)));
             }
             problem(reason, self.remedy())
         } else {
             None
         };
-        let idle = problem(format!("{} calls are queued", self.state.pending_), "wait for the next blocks");
-        let count = calls.iter().filter(|(_, call)| call.succeeded).count() as u64;
-        Ok(Finding { count: Some(count), fault, idle: idle.filter(|_| self.state.pending_ > 0) })
+        let idle = problem(sentence!("{} calls are queued", count(self.state.pending_)), "wait for the next blocks");
+        let delivered = calls.iter().filter(|(_, call)| call.succeeded).count() as u64;
+        Ok(Finding { count: Some(delivered), fault, idle: idle.filter(|_| self.state.pending_ > 0) })
     }
 }
 
@@ -371,17 +389,19 @@ fn interruption(calls: impl IntoIterator<Item = (u64, FiringKind)>) -> Option<St
 }
 
 /// Describes a condition that has not fired, next to the readings that it has seen.
-fn unmet(config: &Trigger, readings: &[&ObservationRecord]) -> String {
+fn unmet(config: &Trigger, readings: &[&ObservationRecord]) -> Sentence {
     let values = || readings.iter().filter_map(|reading| value_json(reading).parse::<f64>().ok());
     let has_limit = matches!(config.kind, TriggerKind::Threshold | TriggerKind::Sustained);
     match (readings.first(), values().reduce(f64::min).zip(values().reduce(f64::max))) {
         (Some(ObservationRecord { unit, .. }), Some((low, high))) if has_limit => {
             let comparison = COMPARISONS.get(config.comparison as usize).unwrap_or(&"?");
             let limit = format!("{}e{}", config.threshold, config.exponent).parse().unwrap_or(f64::NAN);
-            let limit = format!("{limit} {unit}");
-            format!(
-                "it waits for values {comparison} {}, and the readings range from {low} to {high}",
-                limit.trim_end()
+            sentence!(
+                "it waits for values {} {}, and the readings range from {} to {}",
+                comparison,
+                Part::number(limit, unit),
+                Part::number(low, ""),
+                Part::number(high, "")
             )
         }
         _ => "its condition has not been met".into(),

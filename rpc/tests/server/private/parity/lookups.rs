@@ -217,6 +217,8 @@ async fn explain_warns_of_silence_failed_firings_and_low_funds() {
     for thing in fixture.twins(1) {
         let silent = warnings(json!({"thing": thing})).await;
         assert!(silent.contains("no reading has reached the chain for 7m"), "{silent}");
+        let parts = fixture.node.call("pervade_explain", json!([{"thing": thing}])).await["warningsParts"].clone();
+        assert_eq!(parts[0][1], json!({"type": "duration", "text": "7m", "seconds": 420}), "{parts}");
     }
 }
 
