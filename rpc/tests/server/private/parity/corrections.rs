@@ -356,6 +356,41 @@ async fn another_party_sees_the_marked_original_until_it_accepts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_one_correction_covers_a_month_of_one_meter() {
+    const PER_DAY: i64 = 96;
+    let mut fixture = Fixture::with_twins(OWNER).await;
+    let time_of = |index: i64| START_MS - 32 * DAY_MS + index.cast_unsigned() * HOUR_MS / 4;
+    let reports = Vec::from_iter((0..32 * PER_DAY).map(|index| Report::valid(1, index, [time_of(index); 2])));
+    for half_day in reports.chunks(48) {
+        fixture.deliver(half_day).await;
+    }
+    let month = PER_DAY..31 * PER_DAY;
+    let times_ms = time_of(month.start)..time_of(month.end);
+    // The first and the last day are the control.
+    let check = async |in_month: &dyn Fn(i64) -> Option<i64>| {
+        let all = (0..32 * PER_DAY).flat_map(|index| [(index, index), (index, index + 100)]);
+        let kept = all.filter_map(|(index, value)| if month.contains(&index) { in_month(value) } else { Some(value) });
+        let expected = Vec::from_iter(kept);
+        for source in fixture.twins(1) {
+            assert!(values(&fixture, source).await == expected, "{source}");
+        }
+        assert_eq!(fixture.fleet_sum().await, expected.iter().sum::<i64>());
+    };
+
+    let ids = fixture.invalidate(Some(1), B256::ZERO, &times_ms).await;
+    assert_eq!(ids.len(), 2, "one for each twin");
+    check(&|_| None).await;
+    fixture.withdraw(&ids).await;
+    check(&Some).await;
+
+    let mut program: Value = MAPPING.parse().unwrap();
+    program["observations"].as_array_mut().unwrap().iter_mut().for_each(|rule| rule["scale"] = json!(10));
+    let mapping = fixture.define_mapping(&program.to_string()).await;
+    fixture.decode_again(Some(1), mapping, &times_ms).await;
+    check(&|value| Some(value * 10)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn retries_count_once_unless_their_arrival_dates_them() {
     let mut fixture = Fixture::with_twins(OWNER).await;
     let first = Report::valid(1, 2, [START_MS; 2]);
