@@ -182,8 +182,12 @@ async fn secures_the_channel(oven: &Oven) {
     assert!(warnings(&plain).await[0].contains("neither signed nor encrypted"));
     assert!(warnings(&secure).await.is_empty());
 
+    assert_fails(read(&plain, &user).await, FailureCode::NotAllowed, "could obtain the password");
+    let section = format!("[[opcua]]\n{SERVES}host = 'plc.example'\nport = {}\ninsecure = true\n", oven.proxy.port);
+    let insecure = oven.gateway(&section, "secret");
+    assert_fails(read(&insecure, &channel("Sign", "Basic256Sha256")).await, FailureCode::NotAllowed, "a certificate");
     // node-opcua wants the password encrypted even on a channel without security.
-    for gateway in [&plain, &secure] {
+    for gateway in [&insecure, &secure] {
         assert_eq!(body(read(gateway, &user).await)["value"], "B-17");
     }
     assert_fails(read(&oven.gateway(&trusting, "wrong"), &user).await, FailureCode::RejectedByThing, "the session");

@@ -1,7 +1,7 @@
 //! The `[[opcua]]` section of the configuration, and the choice of an endpoint.
 //!
-//! The operator decides on security. If a server has a section, the gateway connects only over a secure channel to a
-//! pinned certificate. A description can demand a secure channel, but it cannot waive one.
+//! The operator decides on security. If a server has a section with a certificate, the gateway connects only over a
+//! secure channel to a pinned certificate. A description can demand a secure channel, but it cannot waive one.
 use crate::{
     config::{host, invalid_field, read, section},
     error::{ConfigError, Failure},
@@ -40,7 +40,8 @@ struct Section {
     host: TargetHost,
     port: u16,
     audience: Audience,
-    application: Application,
+    /// `None` if the operator has chosen a channel without security.
+    application: Option<Application>,
 }
 
 /// The gateway's identity toward one server, and the certificates that identify that server.
@@ -60,8 +61,10 @@ struct Application {
 struct RawSection {
     host: String,
     port: u16,
-    certificate: PathBuf,
-    key: PathBuf,
+    #[serde(default)]
+    insecure: bool,
+    certificate: Option<PathBuf>,
+    key: Option<PathBuf>,
     application_uri: Option<String>,
     #[serde(default)]
     server_certificates: Vec<String>,
@@ -85,15 +88,34 @@ impl OpcUaSettings {
 impl RawSection {
     fn check(self, index: usize, directory: &Path) -> Result<Section, ConfigError> {
         let field = |name: &str| format!("opcua[{index}].{name}");
-        let certificate_file = directory.join(&self.certificate);
-        let key = directory.join(&self.key);
+        let application = match (&self.certificate, &self.key, self.insecure) {
+            (Some(certificate), Some(key), false) => {
+                Some(self.application(&field, &directory.join(certificate), &directory.join(key))?)
+            }
+            (None, None, true) if self.server_certificates.is_empty() => None,
+            (.., true) => return Err(invalid_field(field("insecure"), true, "excludes certificates and a key")),
+            (.., false) => {
+                let problem = "needs both a certificate and a key";
+                return Err(invalid_field(format!("opcua[{index}]"), &self.host, problem));
+            }
+        };
+        let audience = Audience::of_secret(&format!("opcua[{index}]"), self.tenants, self.operations)?;
+        Ok(Section { host: host(field("host"), &self.host)?, port: self.port, audience, application })
+    }
+
+    fn application(
+        &self,
+        field: &dyn Fn(&str) -> String,
+        certificate_file: &Path,
+        key: &Path,
+    ) -> Result<Application, ConfigError> {
         let invalid = |name: &str, file: &Path, problem| invalid_field(field(name), file.display(), problem);
-        let not_pem = || invalid("certificate", &certificate_file, "expected one PEM certificate");
-        let certificate = read(field("certificate: "), &certificate_file)?;
+        let not_pem = || invalid("certificate", certificate_file, "expected one PEM certificate");
+        let certificate = read(field("certificate: "), certificate_file)?;
         let certificate = X509::from_pem(certificate.as_bytes()).map_err(|_| not_pem())?;
-        let is_key = PrivateKey::from_pem(read(field("key: "), &key)?.as_bytes()).is_ok();
-        let absolute = std::path::absolute(&key).ok().filter(|_| is_key);
-        let uri = self.application_uri.unwrap_or_else(|| APPLICATION_URI.to_owned());
+        let is_key = PrivateKey::from_pem(read(field("key: "), key)?.as_bytes()).is_ok();
+        let absolute = std::path::absolute(key).ok().filter(|_| is_key);
+        let uri = self.application_uri.clone().unwrap_or_else(|| APPLICATION_URI.to_owned());
         if certificate.is_application_uri_valid(&uri).is_err() {
             let problem = "must be the first subject alternative name of the certificate";
             return Err(invalid_field(field("application_uri"), uri, problem));
@@ -102,14 +124,12 @@ impl RawSection {
             let fingerprint = text.replace(':', "").parse();
             fingerprint.map_err(|_| invalid_field(field("server_certificates"), text, "expected a SHA-256 fingerprint"))
         });
-        let application = Application {
+        Ok(Application {
             uri,
             certificate: certificate.to_der().map_err(|_| not_pem())?,
-            key: absolute.ok_or_else(|| invalid("key", &key, "expected an unencrypted RSA key in PEM format"))?,
+            key: absolute.ok_or_else(|| invalid("key", key, "expected an unencrypted RSA key in PEM format"))?,
             trusted: trusted.collect::<Result<_, _>>()?,
-        };
-        let audience = Audience::of_secret(&format!("opcua[{index}]"), self.tenants, self.operations)?;
-        Ok(Section { host: host(field("host"), &self.host)?, port: self.port, audience, application })
+        })
     }
 }
 
@@ -172,17 +192,23 @@ impl Access {
         let sections = rules.config().settings::<OpcUaSettings>().into_iter().flat_map(|settings| &settings.0);
         let sections: Vec<_> = sections.filter(|it| it.host == target.host && it.port == target.port).collect();
         let serving = sections.iter().find(|section| rules.serves(&section.audience));
-        if serving.is_none() && (mode != "None" || !sections.is_empty()) {
+        let application = serving.and_then(|section| section.application.clone());
+        if (application.is_none() && mode != "None") || (serving.is_none() && !sections.is_empty()) {
             let problem = format!("{}, port {}: a secure channel needs a certificate", target.host, target.port);
             return Err(rules.denied(problem, "[[opcua]]"));
         }
 
-        Ok(Self {
-            login: if has_login { rules.login(target, &[Security::Basic])? } else { None },
-            application: serving.map(|section| section.application.clone()),
-            is_signed_only: mode == "Sign",
-            policy,
-        })
+        let login = if has_login { rules.login(target, &[Security::Basic])? } else { None };
+        // Encrypting only the password does not help, because nothing vouches for the key that the server presents.
+        if login.is_some() && serving.is_none() {
+            let problem = format!(
+                "{}, port {}: others on the network could obtain the password, so a login needs a certificate, or \
+                 `insecure = true` for a server without secure channels",
+                target.host, target.port
+            );
+            return Err(rules.denied(problem, "[[opcua]]"));
+        }
+        Ok(Self { login, application, is_signed_only: mode == "Sign", policy })
     }
 
     pub(super) fn is_secure(&self) -> bool {
