@@ -84,6 +84,19 @@ pub fn try_terms(engine: &Agreements, viewer: &Viewer, request: TrialRequest) ->
     Ok(bills)
 }
 
+/// Refuses prices that depend on the hour unless the file names its time zone. UTC would shift most tariffs unnoticed.
+fn check_tariff_zone(file: &OfferFile) -> Result<()> {
+    let parameters = file.items.iter().map(|item| &item.parameters).chain([&file.parameters]);
+    let mut registers = parameters.filter_map(|it| it.get("registers")?.as_array()).flatten();
+    if file.time_zone.is_none() && registers.any(|it| it["prices"].as_array().is_some_and(|prices| prices.len() > 1)) {
+        return Err(refused(
+            "timeZone",
+            "the prices depend on the local time, so name a zone such as Europe/Berlin or UTC",
+        ));
+    }
+    Ok(())
+}
+
 /// Turns an offer file into an offer, reviews it, and prepares its transactions if the review approves it.
 pub fn draft_offer(engine: &Agreements, viewer: &Viewer, request: DraftRequest) -> Result<AgreementReview> {
     let DraftRequest { offer: mut file, account, overrides } = request;
@@ -91,6 +104,9 @@ pub fn draft_offer(engine: &Agreements, viewer: &Viewer, request: DraftRequest) 
     let terms = terms_of(engine, &file.terms)?;
     if let Some(settings) = &mut file.invoice {
         invoicing::complete_settings(engine, file.currency.parse().unwrap_or_default(), settings)?;
+    }
+    if !engine.spec().is_development() {
+        check_tariff_zone(&file)?;
     }
     let mut draft = Draft::new(&registry, &file, &terms, &currency(engine, &file)?)?;
     draft.disclose(&file, registry.prove_devices(&draft.offer)?)?;
@@ -185,4 +201,25 @@ fn deployment(
     // If the account sends something else first, the contract finds no such code and refuses the offer.
     let nonce = engine.storage().latest_view().account(&account)?.map_or(0, |it| it.nonce);
     Ok((account.create(nonce), Some(deploy(None, code))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pervade_rpc_types::OfferItem;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn prices_by_the_hour_need_a_time_zone() {
+        let parameters = |prices: Value| serde_json::from_value(json!({"registers": [{"prices": prices}]})).unwrap();
+        let by_hour = json!([{"from": "06:00", "value": "0.34"}, {"from": "22:00", "value": "0.21"}]);
+        let flat = OfferFile { parameters: parameters(json!([{"value": "0.3"}])), ..OfferFile::default() };
+        assert!(check_tariff_zone(&flat).is_ok());
+
+        let items = vec![OfferItem { parameters: parameters(by_hour.clone()), ..OfferItem::default() }];
+        for file in [OfferFile { parameters: parameters(by_hour), ..flat.clone() }, OfferFile { items, ..flat }] {
+            assert!(check_tariff_zone(&file).is_err_and(|error| error.to_string().contains("timeZone")));
+            assert!(check_tariff_zone(&OfferFile { time_zone: Some("UTC".into()), ..file }).is_ok());
+        }
+    }
 }

@@ -35,9 +35,12 @@ pub struct RangeArgs {
     /// End of the range, which is not included [default: now]
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub to: Option<u64>,
-    /// Why the readings are wrong, in up to 256 bytes. All members can read it, even if the thing is private
+    /// Why the readings are wrong, in up to 256 bytes. All members can read it
     #[arg(long, value_name = "TEXT")]
     pub reason: String,
+    /// Accept that every member can read the range and the reason for a private thing
+    #[arg(long)]
+    pub reveal: bool,
 }
 
 /// Arguments of `pervade readings invalidate`.
@@ -107,6 +110,11 @@ impl Selected {
             None => node.call("pervade_resolveThing", json!([range.thing, account.address(), true])).await?,
         };
         let thing = names::get(node, name).await?;
+        if !range.reveal && thing.as_ref().is_some_and(|thing| thing.private) {
+            let reason = "is required, because the thing is private but corrections are not: every member could read \
+                          this one's range and reason, for good. Keep personal data out of the reason";
+            return Err(CliError::Setting { setting: "reveal", reason: reason.into() });
+        }
         let to_ms = match range.to {
             Some(to_ms) => to_ms,
             None => node.now().await?.saturating_add(1).saturating_mul(1_000),

@@ -62,7 +62,7 @@ pub(super) const LAYOUTS: &[Layout] = &[
             ("Polling", "interval heartbeat"),
             ("Decoding", "model property device-field drop-repeats one-sensor cipher meter-key"),
             ("Gateways", "gateway min-trust allowance urgent no-handover gateway-config no-check"),
-            ("Who can read", "public private reader device-key allow-plain-http redefine"),
+            ("Who can read", "public private reader device-key allow-plain-http keep-public redefine"),
             ("Registration", "grant replace password"),
         ],
         common: "mqtt amqp http coap webhook modbus opcua description public private",

@@ -143,8 +143,8 @@ fn long_node_serves_other_hosts_without_a_key_only_by_choice() {
     let dir = &network.dir.path().join("node0");
     let port = network.validator_http;
     let arguments = "--config node.toml --port 0 --metrics 127.0.0.1:0";
-    for flag in ["--http.addr", "--ws.addr"] {
-        let refused = run(dir, &format!("node {arguments} {flag} 0.0.0.0"));
+    for flag in ["--http.addr 0.0.0.0", "--ws.addr 0.0.0.0", "--rpc.proxies 127.0.0.1", "--http.vhosts node.example"] {
+        let refused = run(dir, &format!("node {arguments} {flag}"));
         let printed = String::from_utf8_lossy(&refused.stderr);
         assert!(
             !refused.status.success() && printed.contains(flag) && printed.contains("--rpc.auth=false"),

@@ -75,17 +75,19 @@ fn long_backup_warns_if_it_has_another_data_directory_than_the_settings() {
 }
 
 #[test]
-fn long_backup_warns_of_a_journal_among_the_settings() {
+fn long_backup_leaves_out_a_journal_among_the_settings() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     found(dir, ["a"]);
     let node = start(dir, "a", "--port 0");
     wait_for_blocks(&node);
-    assert!(!succeed(dir, "backup first --dir a").contains("journal"));
-    fs::create_dir(dir.join("a/journal")).unwrap();
-    fs::write(dir.join("a/journal/journal.redb"), "").unwrap();
-    let printed = succeed(dir, "backup second --dir a");
-    assert!(printed.contains("second/node/journal is a copy of a gateway's journal"), "{printed}");
+    fs::create_dir_all(dir.join("a/site/dead-letters")).unwrap();
+    for name in ["journal.redb", "journal.log", "FORMAT", "dead-letters/1", "gateway.json"] {
+        fs::write(dir.join("a/site").join(name), "").unwrap();
+    }
+    succeed(dir, "backup saved --dir a --plain");
+    let saved = fs::read_dir(dir.join("saved/node/site")).unwrap().map(|entry| entry.unwrap().file_name());
+    assert_eq!(Vec::from_iter(saved), ["gateway.json"]);
 }
 
 #[test]

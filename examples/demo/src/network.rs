@@ -109,7 +109,7 @@ impl DemoNetwork {
             write_gateway(&cluster.node_dir(index), index as u32, &config)?;
         }
         // An unoptimized node on a busy machine needs more than the default time for a review.
-        let settings = ["--http.explorer", "--http.vhosts", "*", "--rpc.evmtimeout", "60s"];
+        let settings = ["--http.explorer", "--http.vhosts", "*", "--rpc.auth=false", "--rpc.evmtimeout", "60s"];
         let arguments = [&GATEWAY_ARGUMENTS[..], &settings[..]].concat();
         cluster.start_all_at([port, port], &arguments).await?;
         let owner = AccountClient::new(cluster.node(0).rpc.url(), dev_account(0)).await?;

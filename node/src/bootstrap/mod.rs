@@ -6,6 +6,7 @@
 //!  --syncmode snap, or a partial snapshot exists ──────────────────────► snapshot, unless all peers are new too
 //!  auto ──► archive node, gateway, young chain or no known peer ───────► genesis
 //!       └─► connect to peers ──► a peer has the whole, short chain ────► genesis
+//!                            ├─► after a restore, a peer has all blocks ─► genesis
 //!                            ├─► no peer offers a snapshot ────────────► genesis
 //!                            └─────────────────────────────────────────► snapshot
 //! ```
@@ -14,6 +15,7 @@ mod status_server;
 use crate::{
     NodeError,
     checkpoint::Ancestry,
+    cluster::RESTORING_FILE,
     config::{GcMode, NodeConfig, SyncMode},
     datadir::DataDir,
     pacing::unix_seconds,
@@ -117,7 +119,10 @@ fn plan(
             let knows_peers =
                 !network.bootnodes.0.is_empty() || !network.trusted_peers.0.is_empty() || datadir.peers().exists();
             let timeouts = Some((PEERS_TIME_MAX, OFFERS_TIME_MAX));
-            (!needs_history && !is_young && knows_peers).then_some(SnapshotPlan { number: LONG_CHAIN_BLOCKS, timeouts })
+            // A restored node had the old readings, so it takes a snapshot only if no peer has the whole chain.
+            let had_history = datadir.root().join(RESTORING_FILE).exists() && config.history.blocks_kept().is_none();
+            let number = if had_history && config.network.backfill.is_none() { u64::MAX } else { LONG_CHAIN_BLOCKS };
+            (!needs_history && !is_young && knows_peers).then_some(SnapshotPlan { number, timeouts })
         }
     }
 }
@@ -138,13 +143,29 @@ mod tests {
     }
 
     fn is_planned(change: impl FnOnce(&mut NodeOptions), timestamp: u64, restore_status: RestoreStatus) -> bool {
+        plan(&config(change), &DataDir::new("nowhere"), &spec(timestamp), restore_status).is_some()
+    }
+
+    fn config(change: impl FnOnce(&mut NodeOptions)) -> NodeConfig {
         let mut options = NodeOptions::default();
         options.chain.datadir = Some("nowhere".into());
         options.network.trusted_peers = Some(crate::config::List::new(&[
             "/ip4/192.0.2.1/tcp/30303/p2p/12D3KooWK99VoVxNE7XzyBwXEzW7xhK7Gpv85r9F3V3fyKSUKPH5",
         ]));
         change(&mut options);
-        plan(&options.resolve(None).unwrap(), &DataDir::new("nowhere"), &spec(timestamp), restore_status).is_some()
+        options.resolve(None).unwrap()
+    }
+
+    #[test]
+    fn restored_node_prefers_the_whole_chain_unless_it_prunes() {
+        let directory = tempfile::tempdir().unwrap();
+        let least_length = |blocks_kept: Option<u64>| {
+            let config = config(|options| options.history.chain = blocks_kept);
+            plan(&config, &DataDir::new(directory.path()), &spec(1), RestoreStatus::Empty).unwrap().number
+        };
+        assert_eq!(least_length(None), LONG_CHAIN_BLOCKS);
+        std::fs::write(directory.path().join(RESTORING_FILE), "").unwrap();
+        assert_eq!([least_length(None), least_length(Some(1_000_000))], [u64::MAX, LONG_CHAIN_BLOCKS]);
     }
 
     #[test]

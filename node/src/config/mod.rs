@@ -390,10 +390,15 @@ impl NodeConfig {
     /// Returns an error that names both choices.
     pub fn check_rpc_exposure(&self) -> Result<(), NodeError> {
         let is_chosen = self.dev.enabled || self.rpc.auth.is_some();
-        let Some((server, address)) = self.open_servers().next().filter(|_| !is_chosen) else { return Ok(()) };
+        let address = self.open_servers().next().map(|(server, address)| format!("--{server}.addr {address}"));
+        // These two settings reveal a proxy, through which other hosts reach a loopback address.
+        let proxy = self.rpc.proxies.0.first().map(|proxy| format!("--rpc.proxies {proxy}"));
+        let host = self.http.vhosts.0.iter().find(|name| *name != "localhost");
+        let host = host.map(|name| format!("--http.vhosts {name}"));
+        let Some(opening) = address.or(proxy).or(host).filter(|_| !is_chosen) else { return Ok(()) };
         let reason = format!(
-            "is required with --{server}.addr {address}, or anyone who reaches the port could read the whole chain. Set \
-             --rpc.auth and --rpc.keys, or --rpc.auth=false if a proxy or firewall keeps others out"
+            "is required with {opening}, or anyone who reaches the port could read the whole chain. Set --rpc.auth and \
+             --rpc.keys, or --rpc.auth=false if a proxy or firewall keeps others out"
         );
         Err(NodeError::Setting { setting: "rpc.auth", reason })
     }

@@ -343,7 +343,8 @@ section! {
     }
     optional {
         /// Require an API key from --rpc.keys or a token for HTTP, WebSocket and the explorer. Health probes stay open.
-        /// Outside --dev, an address other than loopback needs either --rpc.auth or --rpc.auth=false [default: false]
+        /// Outside --dev, you must choose --rpc.auth or --rpc.auth=false for an address other than loopback, for
+        /// --rpc.proxies and for another name in --http.vhosts [default: false]
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         auth: bool ["rpc.auth", "PERVADE_RPC_AUTH", "BOOL"];
         /// File with one API key per line, followed by its roles: KEY read,send,debug. Each key has its own rate limits,

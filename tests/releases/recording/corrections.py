@@ -26,7 +26,7 @@ def old_readings_can_be_corrected(network, facts):
     (network.path / "doubled.mapping.json").write_text(json.dumps(mapping))
 
     def correct(command, thing, first, end):
-        times = f"--from {rfc3339(facts, first)} --to {rfc3339(facts, end)}"
+        times = f"--from {rfc3339(facts, first)} --to {rfc3339(facts, end)} --reveal"
         return field(supplier.cli(f"readings {command} {thing} {times} --reason wrong {supplier.admin}"), "correction")
 
     minutes = devices.minutes_of("meter", devices.FIRST_MINUTE, devices.LAST_MINUTE)

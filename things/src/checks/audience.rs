@@ -110,8 +110,8 @@ pub(crate) fn check_public_topics(plan: &mut Plan<'_>, earlier: &str, new: &str)
     Ok(())
 }
 
-/// Points out the account's public things that receive the new topics of a private stream. That is no error, so that the
-/// stream can start before they are retired.
+/// Objects to the account's public things that receive the new topics of a private stream. The owner can accept that,
+/// so that the stream can start before they are retired.
 pub(crate) fn check_private_topics(plan: &mut Plan<'_>, earlier: &str, new: &str) -> Result<()> {
     let earlier = topics(earlier);
     let added: Vec<_> = topics(new).into_iter().filter(|topic| !earlier.contains(topic)).collect();
@@ -132,7 +132,7 @@ pub(crate) fn check_private_topics(plan: &mut Plan<'_>, earlier: &str, new: &str
                 Part::text(topic),
                 thing
             );
-            plan.note("public-topic", message);
+            plan.warn("public-topic", message);
         }
     }
     if page.is_none_or(|page| page.next.is_some()) {

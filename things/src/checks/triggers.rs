@@ -14,6 +14,8 @@ struct Output {
     /// The revisions of the mapping's model, oldest first.
     models: Vec<B256>,
     property: Property,
+    /// Whether the mapping can report on a subject other than the device.
+    has_subjects: bool,
 }
 
 impl Output {
@@ -60,10 +62,16 @@ pub(crate) fn check(plan: &mut Plan<'_>, thing: B256, earlier: &str, new: &str) 
             continue;
         }
         if is_fed {
-            // Subjects depend on the payloads.
-            let message =
-                sentence!("The {} works only if the new mapping still reports the subject {}.", name, trigger.subject);
-            plan.note("trigger-subject", message);
+            // Subjects depend on the payloads, so only a mapping that keeps its rules is known to keep them.
+            let has_subjects = lost.has_subjects || added.iter().any(|new| new.has_subjects);
+            if has_subjects && !remaining.iter().any(|new| new.compiled.continues(&lost.compiled)) {
+                let message = sentence!(
+                    "The {} works only if the new mapping still reports the subject {}.",
+                    name,
+                    trigger.subject
+                );
+                plan.warn("cuts-trigger", message);
+            }
             continue;
         }
         let need = if trigger.mappingId.is_zero() {
@@ -115,8 +123,15 @@ fn outputs(plan: &Plan<'_>, mappings: BTreeSet<B256>) -> Result<Vec<Output>> {
     for mapping in mappings {
         let Some(defined) = plan.mapping(mapping)? else { continue };
         let models: Vec<_> = defined.model_steps().iter().map(|step| step.id).collect();
-        let output =
-            |property| Output { mapping, compiled: Arc::clone(&defined.mapping), models: models.clone(), property };
+        let has_subjects =
+            defined.mapping.reads_subjects() || String::from_utf8_lossy(&defined.program).contains("\"subject\"");
+        let output = |property| Output {
+            mapping,
+            compiled: Arc::clone(&defined.mapping),
+            models: models.clone(),
+            property,
+            has_subjects,
+        };
         outputs.extend(defined.mapping.properties().cloned().map(output));
     }
     Ok(outputs)

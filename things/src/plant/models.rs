@@ -13,9 +13,11 @@ use pervade_semantics::{
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The bundled models that suit controllers. The first one that takes the most values is used.
+/// The shared models that suit controllers. The first one that takes the most values is used.
+///
+/// `climate` is none of them, because its ranges would reject the temperature of an oven and the voltage of the mains.
 const MODELS: [&str; 3] = [
-    include_str!("../../../contracts/models/climate/model.json"),
+    include_str!("process-climate.json"),
     include_str!("../../../contracts/models/energy-meter/model.json"),
     include_str!("../../../contracts/models/machine-state/model.json"),
 ];
@@ -280,6 +282,17 @@ mod tests {
         assert_eq!(decoded(&found["Temperature"], &json!({"value": 41.9, "unit": "°F"})), "5.5");
         assert_eq!(decoded(&found["humidity"], &json!({"value": 7.25, "unit": "g/m3"})), "7.25");
         assert_eq!(decoded(&found["Door open"], &json!({"value": true})), "true");
+    }
+
+    #[test]
+    fn neither_the_mains_nor_an_oven_is_out_of_range() {
+        let voltage = json!({"type": "number", "unit": "V"});
+        let temperature = json!({"type": "number", "unit": "Cel"});
+        for properties in [json!({"voltage": voltage}), json!({"voltage": voltage, "temperature": temperature})] {
+            assert_eq!(decoded(&proposed(&properties)["voltage"], &json!({"value": 230, "unit": "V"})), "230");
+        }
+        let oven = proposed(&json!({"temperature": temperature}));
+        assert_eq!(decoded(&oven["temperature"], &json!({"value": 210.25, "unit": "Cel"})), "210.25");
     }
 
     #[test]

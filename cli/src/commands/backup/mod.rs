@@ -49,6 +49,8 @@ const DATA_PART: &str = "data";
 const ENCRYPTED_EXTENSION: &str = "age";
 /// The file that identifies the directory of a gateway's journal.
 const JOURNAL_FILE: &str = "journal.redb";
+/// The entries of that directory that belong to the journal. An old copy would publish messages again.
+const JOURNAL_ENTRIES: [&str; 5] = [JOURNAL_FILE, "journal.log", "journal.end", "dead-letters", FORMAT_FILE];
 
 /// Arguments of `pervade backup`.
 #[derive(Debug, Args)]
@@ -144,11 +146,6 @@ pub fn run(BackupArgs { paths: args, plain }: &BackupArgs) -> Result<(), CliErro
             &format!("it has the data of {used}, but {CONFIG_FILE} names {other}; check --datadir and PERVADE_DATADIR"),
         );
     }
-    for name in names.iter().filter(|name| name.ends_with(JOURNAL_FILE)) {
-        let journal = args.backup.join(pervade_host::fs::parent(name));
-        let advice = "which must not be restored; move the journal out of --dir, and make a new backup";
-        print_field("warning", &format!("{} is a copy of a gateway's journal, {advice}", journal.display()));
-    }
     for file in named_files(&config).map(|file| dir.join(file)) {
         let name = file.strip_prefix(&dir).map(|name| Path::new(NODE_PART).join(name));
         if !name.is_ok_and(|name| names.contains(&name)) {
@@ -233,8 +230,8 @@ fn named_files(config: &NodeConfig) -> impl Iterator<Item = &PathBuf> {
     keys.into_iter().chain(access).chain([&network.nodekey, &gateway.config, &operator.sinks]).flatten()
 }
 
-/// Copies a file or directory if it exists, without sockets, sign states, unfinished files and the data directory. With
-/// `recipients`, it encrypts the files.
+/// Copies a file or directory if it exists, without sockets, sign states, gateways' journals, unfinished files and the
+/// data directory. With `recipients`, it encrypts the files.
 pub(super) fn copy_tree(
     from: &Path,
     to: &Path,
@@ -258,6 +255,9 @@ pub(super) fn copy_tree(
     } else if from.is_dir() && !from.canonicalize().is_ok_and(|dir| dir == datadir) {
         create_private_dir(to)?;
         let mut names = names_in(from)?;
+        if from.join(JOURNAL_FILE).exists() {
+            names.retain(|name| !JOURNAL_ENTRIES.iter().any(|entry| name == Path::new(entry)));
+        }
         // The bookmark of agreements must not be newer than the records that it calls finished.
         names.sort_by_cached_key(|name| from.join(name).is_dir());
         names.iter().try_for_each(|name| copy_tree(&from.join(name), &to.join(name), datadir, recipients))?;

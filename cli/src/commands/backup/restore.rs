@@ -1,5 +1,8 @@
 //! `pervade restore`: puts the files of a backup in place. It never overwrites a file, and can be repeated after a crash.
-use super::{BackupPaths, DATA_PART, NODE_PART, copy_file, invalid, manifest::hash, source::Source};
+use super::{
+    BackupPaths, DATA_PART, JOURNAL_ENTRIES, JOURNAL_FILE, NODE_PART, copy_file, invalid, manifest::hash,
+    source::Source,
+};
 use crate::{
     CliError,
     commands::{founding::OWN_FILE, print_field, private::confirm},
@@ -97,8 +100,12 @@ pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
     }
     let places: [(&Path, &Path); 3] =
         [(&store, &unfinished), (Path::new(DATA_PART), datadir.root()), (Path::new(NODE_PART), &node.dir)];
-    // A store gets its version first, so that an interrupted restore can be repeated.
     let mut files = manifest.plain_names();
+    // A backup of 0.4.0 can have a gateway's journal.
+    let journals = files.iter().filter(|name| name.ends_with(JOURNAL_FILE));
+    let skipped = Vec::from_iter(journals.flat_map(|name| JOURNAL_ENTRIES.map(|entry| name.with_file_name(entry))));
+    files.retain(|name| !skipped.iter().any(|entry| name.starts_with(entry)));
+    // A store gets its version first, so that an interrupted restore can be repeated.
     files.sort_by_key(|name| !name.ends_with(FORMAT_FILE));
     for name in &files {
         let target = places.iter().find_map(|(part, place)| Some(place.join(name.strip_prefix(part).ok()?)));

@@ -62,8 +62,8 @@ pub(super) fn write(
         }
     };
     let addr = if local.is_some() && host == "127.0.0.1" { host } else { any };
-    // A node answers at every IP address anyway, and a node with unlocked accounts refuses any other name in this list.
-    let has_name = host != "localhost" && host.parse::<IpAddr>().is_err();
+    // A node answers at every IP address anyway, and one that needs no API key refuses any other name in this list.
+    let has_name = local.is_none() && host != "localhost" && host.parse::<IpAddr>().is_err();
     let vhosts = if has_name { format!("\"localhost\", \"{host}\"") } else { "\"localhost\"".to_owned() };
     let metrics_port = local.map_or(http_port.saturating_add(METRICS_PORT_OFFSET), |local| local.metrics_port);
     let is_closed = local.is_none_or(|local| local.is_closed);

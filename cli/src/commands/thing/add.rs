@@ -76,7 +76,7 @@ pub(super) async fn describe_and_register(args: &AddArgs) -> Result<Described, C
         meter_keys::check(args, &own.definition.mapping)?;
     }
     if let Some(server) = args.webhook.server() {
-        mapping = mapping.map(|own| webhook::in_envelope(own, &args.id, server)).transpose()?;
+        mapping = mapping.map(|own| webhook::in_envelope(own, &args.id, server, args.one_sensor)).transpose()?;
     }
     let id = mapping.as_ref().map(|mapping| mapping.definition.id());
 
@@ -111,6 +111,7 @@ async fn register(args: &AddArgs, draft: String, mappings: &[NamedMapping]) -> R
     };
     let consents = [
         audience::consent(args.private.public),
+        Consent { code: "public-topic", flag: "keep-public", is_given: args.private.keep_public },
         Consent { code: "cuts-trigger", flag: "replace", is_given: args.replace },
         Consent { code: "shared-series", flag: "one-sensor", is_given: args.one_sensor },
         Consent { code: "loses-messages", flag: "no-handover", is_given: args.private.no_handover },

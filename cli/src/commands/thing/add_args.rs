@@ -95,7 +95,7 @@ pub struct AddArgs {
     /// does. Also accept a mapping that cuts off a trigger
     #[arg(long)]
     pub replace: bool,
-    /// Accept that several sources report the same property, because they belong to one sensor
+    /// Accept that several sources or topics report the same property, because they belong to one sensor
     #[arg(long)]
     pub one_sensor: bool,
     /// Contract that may read and watch the thing; can be repeated. For a private thing, use `pervade thing grant`
@@ -281,7 +281,10 @@ pub struct PrivateArgs {
     /// Let every member read the ID, the description and all messages, for good. A network with members requires this
     /// or --private, unless it is a development chain
     // Clap waives `requires = "private"` next to a flag that excludes --private, so each such option is listed.
-    #[arg(long, conflicts_with_all = ["private", "readers", "device_keys", "allow_plain_http", "redefine"])]
+    #[arg(
+        long,
+        conflicts_with_all = ["private", "readers", "device_keys", "allow_plain_http", "keep_public", "redefine"]
+    )]
     pub public: bool,
     /// Member that may read the private stream from now on; can be repeated. See also `pervade private reader`
     #[arg(long = "reader", value_name = "MEMBER", requires = "private")]
@@ -294,6 +297,9 @@ pub struct PrivateArgs {
     /// Send the private definition to another host without TLS, because a VPN or tunnel encrypts the connection
     #[arg(long, requires = "private")]
     pub allow_plain_http: bool,
+    /// Accept that one of your public things publishes the same topic, until you retire that thing
+    #[arg(long, requires = "private")]
+    pub keep_public: bool,
     /// Change the gateways or the topic at once, without waiting for the gateways. This loses the messages in transit,
     /// so use it only if there are none, or if a gateway or broker is lost for good
     #[arg(long)]

@@ -258,8 +258,9 @@ impl Import<'_> {
             let known = names::get(&self.account.node, thing).await?;
             // The state keeps the fleet of a retired device, so this works on a pruned node too.
             if known.is_none() && !instance.fleet.is_zero() {
-                let advice = "to undo that, run `pervade thing remove` and delete the row";
-                self.warn(device.line, &format!("{} was retired, and is enrolled again; {advice}", device.id));
+                let advice = "delete the row, or first enroll the device with `pervade fleet enroll FLEET NAME=VALUE`";
+                self.reject(device.line, &format!("{} was retired; {advice}", device.id));
+                continue;
             }
             let key = device.key.as_ref().filter(|key| known.as_ref().is_none_or(|it| it.key[..] != *key.as_bytes()));
             if key.is_some() && known.as_ref().is_some_and(|it| !it.key.is_empty()) {

@@ -116,11 +116,6 @@ async fn add(args: &FleetArgs) -> Result<(), CliError> {
     if args.thing.mqtt.is_some() && args.thing.name_levels.is_none() && args.thing.device_field.is_none() {
         print_field("names", "one topic level each; to receive names with slashes, add --name-levels");
     }
-    let topic = args.thing.mqtt.as_deref().filter(|_| args.thing.private.private && args.thing.device_field.is_none());
-    if let Some(name) = topic.and_then(|topic| placeholder_outside_id(&args.thing.id, topic)) {
-        let advice = "If they are several, put that placeholder into the ID too";
-        print_field("warning", &format!("topics that differ only in {{{{{name}}}}} count as one device. {advice}"));
-    }
     println!("\nList its devices: pervade thing show '{}'", args.thing.id);
     Ok(())
 }
@@ -159,6 +154,14 @@ fn check_placeholders(args: &AddArgs) -> Result<(), CliError> {
     }
     if args.device_field().is_some() {
         return Ok(());
+    }
+    let topic = args.mqtt.as_deref().filter(|_| args.private.private && !args.one_sensor);
+    if let Some(name) = topic.and_then(|topic| placeholder_outside_id(&args.id, topic)) {
+        let reason = format!(
+            "topics that differ only in {{{{{name}}}}} would count as one device. Put that placeholder into the ID \
+             too, or pass --one-sensor if they belong to one device"
+        );
+        return Err(CliError::Argument { name: "ID", reason });
     }
     if args.amqp.is_some() {
         let reason = "is one queue for all devices of a fleet. If the payload names the device, pass --device-field";

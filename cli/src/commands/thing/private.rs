@@ -284,7 +284,7 @@ async fn check_definitions(
             print_field(
                 "warning",
                 "settings, webhook secrets and enrollments are not restored, nor are device keys and a quota from after \
-                 the backup. Devices with messages keep their keys; repeat `pervade fleet enroll` for all others",
+                 the backup. Devices with messages keep their keys, and all others wait for `pervade fleet enroll`",
             );
             return Ok(());
         }
@@ -341,13 +341,11 @@ async fn find(account: &Account, id: &str) -> Result<Option<Known>, CliError> {
 }
 
 /// Reduces a definition to what holds whichever of its `versions` is the newest: the keys on which they do not differ,
-/// and a rule that admits no new device if any has a rule.
+/// and for a fleet a rule that admits no new device, because the lost version may have had one.
 fn salvage(definition: &mut Definition, versions: &[Definition]) -> Result<(), Invalid> {
     let mut keys = BTreeMap::new();
     let mut changed = BTreeSet::new();
-    let mut has_rule = false;
     for version in versions {
-        has_rule |= version.enrollment()?.is_some();
         for (id, key) in version.keys()? {
             if keys.insert(id.clone(), key.clone()).is_some_and(|other| other != key) {
                 changed.insert(id);
@@ -360,6 +358,7 @@ fn salvage(definition: &mut Definition, versions: &[Definition]) -> Result<(), I
     if definition.is_fleet {
         // This lets the node take the keys of devices with messages from its store.
         definition.set_key_page(B256::ZERO)?;
+        definition.set_enrollment(&Enrollment::default())?;
     }
-    if has_rule { definition.set_enrollment(&Enrollment::default()) } else { Ok(()) }
+    Ok(())
 }

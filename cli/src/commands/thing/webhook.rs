@@ -80,14 +80,19 @@ pub(super) fn describe(document: &mut Value, property: &str, args: &WebhookArgs)
 
 /// Returns the mapping for the uplinks of a network server. A mapping for a device's own payload is wrapped in the
 /// server's envelope, whereas a JSON mapping reads the uplink itself.
-pub(super) fn in_envelope(own: NamedMapping, id: &str, server: WebhookSender) -> Result<NamedMapping, CliError> {
+pub(super) fn in_envelope(
+    own: NamedMapping,
+    id: &str,
+    server: WebhookSender,
+    is_one_sensor: bool,
+) -> Result<NamedMapping, CliError> {
     let mapping = &own.definition.mapping;
     if mapping.format() == Format::Json {
         // A network server posts the uplinks of all devices of an application to the same webhook.
-        if !names::is_fleet(id) && !mapping.reads_subjects() {
-            let advice =
-                "If it has several, use `pervade fleet add` with {{EUI}} in the ID, or give the mapping a `subject`";
-            print_field("warning", &format!("all devices of the application count as one device. {advice}"));
+        if !names::is_fleet(id) && !mapping.reads_subjects() && !is_one_sensor {
+            let reason = "all devices of the application would count as one device. Use `pervade fleet add` with \
+                          {{EUI}} in the ID, or give the mapping a `subject`. If it has only one, pass --one-sensor";
+            return Err(CliError::Setting { setting: "webhook", reason: reason.into() });
         }
         return Ok(own);
     }

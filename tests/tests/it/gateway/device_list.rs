@@ -109,7 +109,7 @@ async fn a_spreadsheet_enrolls_only_the_ids_that_it_has_not_changed() -> eyre::R
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_list_names_the_retired_device_that_it_enrolls_again() -> eyre::Result<()> {
+async fn a_list_does_not_bring_a_retired_device_back() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start_with(dir.path(), BrokerProtocol::Mqtt, "").await?;
     testbed
@@ -121,9 +121,13 @@ async fn a_list_names_the_retired_device_that_it_enrolls_again() -> eyre::Result
     testbed.run("thing remove urn:open:2")?;
 
     std::fs::write(&file, "N\n1\n2\n3\n")?;
-    let warned = testbed.run(&enroll)?;
-    assert!(warned.contains("line 3: urn:open:2 was retired"), "{warned}");
-    assert_eq!(warned.matches("was retired").count(), 1, "{warned}");
+    let refusal = testbed.run(&enroll).unwrap_err().to_string();
+    assert!(refusal.contains("line 3: urn:open:2 was retired") && refusal.contains("1 of 3 rows"), "{refusal}");
+    testbed.run("thing show urn:open:3")?;
+    assert!(testbed.run("thing show urn:open:2").is_err());
+
+    testbed.run("fleet enroll urn:open:{{N}} N=2")?;
+    assert!(testbed.run(&enroll)?.contains("0 enrolled, 3 unchanged"));
     Ok(())
 }
 

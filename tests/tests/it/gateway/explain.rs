@@ -328,3 +328,29 @@ async fn names_a_rejected_value_of_a_private_device_without_quoting_it() -> eyre
     testbed.publish("a", r#"{"temperature":4,"humidity":400.25}"#).await?;
     explained(testbed, "urn:x:a", |output| output.contains("only a part") && !output.contains("400.25")).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_mapping_that_may_lose_the_subject_of_a_trigger_needs_consent() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = |flags: &str| testbed.run(&format!("thing add urn:a --mqtt BROKER/a {flags}"));
+    let added = add(&mapping(dir.path(), "v")?)?;
+    let (thing, model) = (printed_id(&added, "thing")?, printed_id(&added, "model")?);
+    let mut owner = testbed.client().await?;
+    let contract = owner.deploy(FORWARDER, Vec::new(), U256::ZERO).await?;
+    owner.things(&IThings::grantCall { thing, consumer: contract, operations: 15, expiry: u64::MAX }).await?;
+    let threshold = Trigger::new(TriggerKind::Threshold, ACCEPTED, 100_000, 100_000_000_000);
+    let trigger = Trigger { thing, model, property: keccak256("urn:level"), subject: thing, ..threshold };
+    owner.call(contract, &IThings::createTriggerCall { trigger }, parse_ether("1")?).await?;
+
+    let renamed = mapping(dir.path(), "w")?;
+    add(&renamed)?;
+    let file = dir.path().join("w.json");
+    let mut document: serde_json::Value = fs::read_to_string(&file)?.parse()?;
+    document["observations"][0]["subject"] = json!({"part": {"constant": "probe"}});
+    fs::write(&file, document.to_string())?;
+    let refusal = add(&renamed).unwrap_err().to_string();
+    assert!(refusal.contains("still reports the subject") && refusal.contains("--replace"), "{refusal}");
+    add(&format!("{renamed} --replace"))?;
+    Ok(())
+}

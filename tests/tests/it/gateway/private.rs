@@ -163,12 +163,21 @@ async fn long_correction_of_a_private_thing_changes_nothing_until_it_is_signed()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_fleet_whose_definition_changed_after_the_backup_can_be_redefined() -> eyre::Result<()> {
+    redefine_after_a_restore(" --admit 0").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_redefined_fleet_admits_no_new_device_although_its_backup_had_no_quota() -> eyre::Result<()> {
+    redefine_after_a_restore("").await
+}
+
+async fn redefine_after_a_restore(quota: &str) -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
     let mapping = super::explain::mapping(dir.path(), "v")?;
     let key = hex::encode(gateway_key(1).credential().verifying_key().to_encoded_point(true));
     let add = format!("fleet add urn:x:{{{{N}}}} --private --mqtt BROKER/f/{{{{N}}}} {mapping}");
-    let fleet = printed_id(&testbed.run(&format!("{add} --admit 0 --device-key urn:x:k=secp256k1:{key}"))?, "fleet")?;
+    let fleet = printed_id(&testbed.run(&format!("{add}{quota} --device-key urn:x:k=secp256k1:{key}"))?, "fleet")?;
     let tag = printed_id(&testbed.run("fleet enroll urn:x:{{N}} N=a")?, "thing")?;
     let deliver = async |testbed: &CliTestbed, count: usize| {
         testbed.publish("f/a", json!({ "v": count }).to_string()).await?;

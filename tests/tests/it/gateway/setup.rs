@@ -302,6 +302,19 @@ async fn long_a_new_mapping_cuts_off_an_alarm_only_with_replace() -> eyre::Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_a_correction_of_a_private_thing_needs_consent() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    testbed.run("thing add urn:a --mqtt BROKER/a --private")?;
+    let correct = "readings invalidate urn:a --from 1h --reason unplugged";
+    assert!(testbed.run(correct).unwrap_err().to_string().contains("--reveal"));
+    assert!(!testbed.run("readings corrections")?.contains("unplugged"));
+    testbed.run(&format!("{correct} --reveal"))?;
+    assert!(testbed.run("readings corrections")?.contains("unplugged"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_a_wildcard_needs_a_topic_or_a_payload_that_names_the_device() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
@@ -370,14 +383,25 @@ async fn long_a_network_server_needs_a_fleet_or_a_subject_to_tell_devices_apart(
     let decoded = super::explain::mapping(dir.path(), "v")?;
     let binary = "--mapping models/climate/milesight-em300.mapping.json";
 
-    for (command, mapping, is_warned) in [
-        ("thing add urn:a", decoded.as_str(), true),
-        ("thing add urn:b", binary, false),
-        ("fleet add urn:c:{{EUI}}", decoded.as_str(), false),
-    ] {
-        let added = testbed.run(&format!("{command} --webhook chirpstack {mapping} --no-check"))?;
-        assert_eq!(added.contains("count as one device"), is_warned, "{command}: {added}");
-    }
+    let add =
+        |command: &str, mapping: &str| testbed.run(&format!("{command} --webhook chirpstack {mapping} --no-check"));
+    let refusal = add("thing add urn:a", &decoded).unwrap_err().to_string();
+    assert!(refusal.contains("count as one device") && refusal.contains("--one-sensor"), "{refusal}");
+    add("thing add urn:a --one-sensor", &decoded)?;
+    add("thing add urn:b", binary)?;
+    add("fleet add urn:c:{{EUI}}", &decoded)?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_private_fleet_merges_the_topics_of_several_sites_only_by_choice() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let add = "fleet add urn:a:{{N}} --mqtt BROKER/a/{{SITE}}/{{N}} --private";
+    let refusal = testbed.run(add).unwrap_err().to_string();
+    assert!(refusal.contains("differ only in {{SITE}}") && refusal.contains("--one-sensor"), "{refusal}");
+    testbed.run(&format!("{add} --one-sensor"))?;
+    testbed.run("fleet add urn:b:{{SITE}}/{{N}} --mqtt BROKER/b/{{SITE}}/{{N}} --private")?;
     Ok(())
 }
 
@@ -459,8 +483,10 @@ async fn long_a_public_thing_does_not_silently_share_a_private_topic() -> eyre::
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
     testbed.run("thing add urn:a --mqtt BROKER/t/1")?;
-    let added = testbed.run("fleet add urn:b:{{N}} --mqtt BROKER/t/{{N}} --private")?;
-    assert!(added.contains("can still read the messages of t/1"), "{added}");
+    let add = "fleet add urn:b:{{N}} --mqtt BROKER/t/{{N}} --private";
+    let refusal = testbed.run(add).unwrap_err().to_string();
+    assert!(refusal.contains("can still read the messages of t/1") && refusal.contains("--keep-public"), "{refusal}");
+    testbed.run(&format!("{add} --keep-public"))?;
 
     for command in ["thing add urn:c --mqtt BROKER/t/2", "fleet add urn:b:{{ID}} --mqtt BROKER/t/{{ID}}"] {
         let refusal = testbed.run(command).unwrap_err().to_string();
