@@ -80,11 +80,11 @@ export async function testDevices(site) {
       return readings.length === 6;
     });
     const timeZone = 'Asia/Kolkata';
-    const clock = (index) => new Date(Number(readings[index].observation.timeMs)).toLocaleTimeString(site.browserOptions.locale, { timeZone }).replace(/^0/, '');
+    const clock = (index) => new Date(Number(readings[index].observation.timeMs)).toLocaleTimeString(site.browserOptions.locale, { timeZone }).replace(/^0(?=\d)/, '');
 
     const page = await site.view(`history/${cooler}`, { timezoneId: timeZone });
     await shows(page, '(4 values)');
-    const steps = (await page.locator('.timeline li').allInnerTexts()).map((step) => step.match(/\d+:\d\d:\d\d|\d(?=\s°C)/g).map((part) => part.replace(/^0/, '')));
+    const steps = (await page.locator('.timeline li').allInnerTexts()).map((step) => step.match(/\d+:\d\d:\d\d|\d(?=\s°C)/g).map((part) => part.replace(/^0(?=\d)/, '')));
     assert.deepEqual(steps, [[clock(0), '9', '8', clock(1)], [clock(2), '7', '4', clock(5)]]);
     await done(page);
   });
