@@ -1,4 +1,4 @@
-//! Searches an account's transactions, newest first. There is no index by account, so blocks are scanned sequentially.
+//! Searches an account's transactions, newest first. There is no index by account, so a search reads the blocks.
 use super::{
     address,
     blocks::{number, transaction_json},
@@ -12,16 +12,23 @@ use crate::{
 };
 use alloy_primitives::Address;
 use jsonrpsee::server::RegisterMethodError;
-use pervade_history::browse::Involvement;
+use pervade_history::browse::{Involvement, candidate_block};
 use serde_json::{Value, json as value};
-use std::time::Instant;
+use std::{iter, time::Instant};
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "ots_searchTransactionsBefore", 3, |api, arguments| {
         let before = number(arguments, 1)? as u64;
         let head = api.storage().head().number();
         let newest = if before == 0 { head } else { before.saturating_sub(1).min(head) };
-        let (mut pages, ended) = search(api, arguments, (api.storage().first_block()..=newest).rev())?;
+        let account = address(arguments)?;
+        let mut next = Some(newest);
+        let numbers = iter::from_fn(|| {
+            let found = candidate_block(&api.history, account, next?).transpose()?;
+            next = found.as_ref().ok().and_then(|number| number.checked_sub(1));
+            Some(found.map_err(RpcError::from))
+        });
+        let (mut pages, ended) = search(api, arguments, numbers)?;
         pages.iter_mut().for_each(|page| page.reverse());
         page_response(pages, before == 0, ended)
     })?;
@@ -29,7 +36,7 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
         let after = number(arguments, 1)? as u64;
         let first = if after == 0 { 0 } else { after.saturating_add(1) };
         let first = first.max(api.storage().first_block());
-        let (mut pages, ended) = search(api, arguments, first..=api.storage().head().number())?;
+        let (mut pages, ended) = search(api, arguments, (first..=api.storage().head().number()).map(Ok))?;
         pages.reverse();
         pages.iter_mut().for_each(|page| page.reverse());
         page_response(pages, ended, after == 0)
@@ -44,7 +51,7 @@ type TransactionWithReceipt = (Value, Value);
 fn search(
     api: &Api,
     arguments: &Arguments<'_>,
-    numbers: impl Iterator<Item = u64>,
+    numbers: impl Iterator<Item = Result<u64, RpcError>>,
 ) -> Result<(Vec<Vec<TransactionWithReceipt>>, bool), RpcError> {
     let account = address(arguments)?;
     let size = number(arguments, 2)?.min(OTTERSCAN_PAGE_MAX);
@@ -52,6 +59,7 @@ fn search(
     let mut pages = Vec::new();
     let mut count = 0;
     for number in numbers {
+        let number = number?;
         if count >= size {
             return Ok((pages, false));
         }

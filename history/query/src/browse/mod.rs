@@ -12,7 +12,7 @@ pub use things::{
 };
 pub(crate) use things::{instances, title};
 pub(crate) use transactions::AccountFilters;
-pub use transactions::{Involvement, TransactionPage, block_of_cursor, transactions};
+pub use transactions::{Involvement, TransactionPage, block_of_cursor, candidate_block, transactions};
 
 use alloy_primitives::U256;
 

@@ -156,6 +156,16 @@ pub fn transactions(
     Ok(TransactionPage { hashes, next: None })
 }
 
+/// Returns the newest block up to `newest` that can have a transaction of an account. If the search takes long, that is
+/// the block at which it has stopped.
+///
+/// # Errors
+/// Returns an error if `newest` is beyond the head or a block cannot be read.
+pub fn candidate_block(stores: &HistoryStores, account: Address, newest: u64) -> Result<Option<u64>, HistoryError> {
+    let page = transactions(stores, Involvement::Any(account), Some(cursor_before(newest, u32::MAX)), Some(1))?;
+    Ok(page.next.map(block_of_cursor))
+}
+
 /// Returns the block in which the page with this cursor starts. The search has read all later blocks.
 pub fn block_of_cursor(cursor: U256) -> u64 {
     (cursor >> INDEX_BITS).saturating_to()
