@@ -178,10 +178,19 @@ async fn redefine_after_a_restore(quota: &str) -> eyre::Result<()> {
     let key = hex::encode(gateway_key(1).credential().verifying_key().to_encoded_point(true));
     let add = format!("fleet add urn:x:{{{{N}}}} --private --mqtt BROKER/f/{{{{N}}}} {mapping}");
     let fleet = printed_id(&testbed.run(&format!("{add}{quota} --device-key urn:x:k=secp256k1:{key}"))?, "fleet")?;
-    let tag = printed_id(&testbed.run("fleet enroll urn:x:{{N}} N=a")?, "thing")?;
+    if !quota.is_empty() {
+        testbed.run("fleet enroll urn:x:{{N}} N=a")?;
+    }
+    let owner = testbed.client().await?.address();
     let deliver = async |testbed: &CliTestbed, count: usize| {
         testbed.publish("f/a", json!({ "v": count }).to_string()).await?;
-        wait_until("the reading", async || Ok(readings(testbed, tag).await?.len() == count)).await
+        wait_until("the reading", async || {
+            // The node resolves the ID once it has a message of the device.
+            let resolved = testbed.node.rpc.call("pervade_resolveThing", json!(["urn:x:a", owner, true])).await;
+            let Ok(tag) = resolved else { return Ok(false) };
+            Ok(readings(testbed, serde_json::from_value(tag)?).await?.len() == count)
+        })
+        .await
     };
     deliver(&testbed, 1).await?;
     let log = fs::read_to_string(dir.path().join("broker/mosquitto.log"))?;
