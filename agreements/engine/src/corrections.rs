@@ -49,10 +49,11 @@ pub(crate) fn check(
         so_far = so_far.zip(amount).map(|(sum, amount)| sum.saturating_add(amount));
         let by = amount.map(|it| sentence!(" by {}", currency.say(it))).unwrap_or_default();
         objection = Some(sentence!(
-            "Amendment {} has already corrected {}{}. This correction is paid in addition.",
+            "Amendment {} has already corrected {}{}. This correction {}is paid in addition.",
             version.number,
             corrected,
-            by
+            by,
+            (amount == Some(total(&sums))).then_some("has the same amount, so it may be a repeat, and ")
         ));
     }
 

@@ -18,10 +18,10 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::IThings::{
     acceptCorrectionCall, decodeAgainCall, invalidateReadingsCall, withdrawCorrectionCall,
 };
-use pervade_rpc_types::{Correction, CorrectionFilter, CorrectionStatus, ObservationPage};
+use pervade_rpc_types::{Correction, CorrectionFilter, CorrectionStatus, HistoryFilter, ObservationPage};
 use pervade_sinks::clamped_rfc3339;
 use serde_json::{Value, json};
-use std::path::PathBuf;
+use std::{collections::BTreeSet, ops::Range, path::PathBuf};
 
 /// The arguments that every new correction has.
 #[derive(Debug, Args)]
@@ -69,6 +69,9 @@ pub struct DecodeArgs {
     /// File of the mapping's model, unless the mapping contains it or names a bundled one
     #[arg(long, value_name = "FILE")]
     pub model: Option<PathBuf>,
+    /// Accept that this takes the place of an earlier `readings decode` where their ranges overlap
+    #[arg(long)]
+    pub replace: bool,
     /// The thing's owner.
     #[command(flatten)]
     pub account: AccountArgs,
@@ -153,7 +156,14 @@ pub(super) async fn invalidate(args: &InvalidateArgs) -> Result<(), CliError> {
     // A mistyped range or property would mark nothing.
     let page = selected.first_page(&account.node, true).await;
     if page.is_some_and(|page| page.observations.is_empty() && page.next.is_none()) {
-        eprintln!("warning: this node has no such reading yet; check the range and --property");
+        let whole = Selected::resolve(&account, &args.range, None).await?.first_page(&account.node, true).await;
+        let others =
+            BTreeSet::from_iter(whole.into_iter().flat_map(|it| it.observations).filter_map(|it| it.observation.iri));
+        if !others.is_empty() {
+            let reason = format!("the range has only readings of {}", printable(&Vec::from_iter(others).join(", ")));
+            return Err(CliError::Setting { setting: "property", reason });
+        }
+        eprintln!("warning: this node has no such reading yet; check the range");
     }
     make(&account, selected.call.abi_encode()).await
 }
@@ -164,6 +174,20 @@ pub(super) async fn decode(args: &DecodeArgs) -> Result<(), CliError> {
     let account = Account::open(&args.account).await?;
     let selected = Selected::resolve(&account, &args.range, None).await?;
     let invalidateReadingsCall { thing, device, fromTimeMs, toTimeMs, reason, .. } = selected.call.clone();
+    let name = if device.is_zero() { thing } else { device };
+    let is_displaced = |it: &&Correction| {
+        it.mapping_id.is_some() && it.status != CorrectionStatus::Withdrawn && overlaps(it, fromTimeMs..toTimeMs)
+    };
+    if !args.replace
+        && let Some(earlier) = all(&account.node, Some(name)).await?.iter().find(is_displaced)
+    {
+        let reason = format!(
+            "is required, because correction {} has already decoded some of these messages again, and its values would \
+             no longer count",
+            earlier.id
+        );
+        return Err(CliError::Setting { setting: "replace", reason });
+    }
     let call =
         decodeAgainCall { thing, device, mappingId: mapping.define(&account).await?, fromTimeMs, toTimeMs, reason };
     make(&account, call.abi_encode()).await?;
@@ -203,36 +227,77 @@ pub(super) async fn accept(args: &CorrectionArgs) -> Result<(), CliError> {
 
 pub(super) async fn withdraw(args: &CorrectionArgs) -> Result<(), CliError> {
     let account = Account::open(&args.account).await?;
+    let agreements = find(&account.node, args.correction).await.map(|it| it.agreements).unwrap_or_default();
     account.send(THINGS_ADDRESS, &withdrawCorrectionCall { id: args.correction }).await?;
-    show(&account.node, args.correction).await
+    show(&account.node, args.correction).await?;
+    for agreement in agreements {
+        let command = format!("pervade agreement correct {agreement} --period N --amount AMOUNT");
+        print_field(
+            "agreement",
+            &format!("{agreement} keeps any amendment for this correction; `{command}` reverses one"),
+        );
+    }
+    Ok(())
 }
 
 pub(super) async fn list(args: &ListArgs) -> Result<(), CliError> {
     let node = Remote::new(&args.remote.rpc);
-    let mut filter = CorrectionFilter::default();
-    if let Some(name) = &args.thing {
-        filter.thing = Some(names::find_readable(&node, name).await?);
+    let thing = match &args.thing {
+        Some(name) => Some(names::find_readable(&node, name).await?),
+        None => None,
+    };
+    let corrections = all(&node, thing).await?;
+    for correction in &corrections {
+        print(&node, correction).await;
+        println!();
     }
-    loop {
-        let page: Vec<Correction> = node.call("pervade_getCorrections", json!([filter])).await?;
-        let Some(last) = page.last() else { break };
-        filter.after = Some(last.id);
-        for correction in &page {
-            print(&node, correction).await;
-            println!();
-        }
-    }
-    if filter.after.is_none() {
+    if corrections.is_empty() {
         eprintln!("there are no corrections");
     }
     Ok(())
 }
 
-async fn show(node: &Remote, id: u64) -> Result<(), CliError> {
+/// Names the corrections that a query's result does not reflect yet, for a result that cannot mark single readings.
+pub(super) async fn warn_of_pending(node: &Remote, filter: &HistoryFilter) {
+    let times_ms = filter.from_time_ms.map_or(0, |it| it.to())..filter.to_time_ms.map_or(u64::MAX, |it| it.to());
+    for thing in filter.source.iter().chain(&filter.fleet) {
+        // A customer's key may not list corrections.
+        for correction in all(node, Some(*thing)).await.unwrap_or_default() {
+            if correction.status == CorrectionStatus::Pending && overlaps(&correction, times_ms.clone()) {
+                let id = correction.id;
+                eprintln!(
+                    "warning: this includes readings that correction {id} disputes; see `pervade readings corrections`"
+                );
+            }
+        }
+    }
+}
+
+fn overlaps(correction: &Correction, times_ms: Range<u64>) -> bool {
+    correction.from_time_ms.to::<u64>() < times_ms.end && times_ms.start < correction.to_time_ms.to()
+}
+
+/// Returns the corrections that can cover the readings of a thing, or else all.
+async fn all(node: &Remote, thing: Option<B256>) -> Result<Vec<Correction>, CliError> {
+    let mut found = Vec::<Correction>::new();
+    loop {
+        let filter = CorrectionFilter { thing, after: found.last().map(|last| last.id) };
+        let page: Vec<Correction> = node.call("pervade_getCorrections", json!([filter])).await?;
+        if page.is_empty() {
+            return Ok(found);
+        }
+        found.extend(page);
+    }
+}
+
+async fn find(node: &Remote, id: u64) -> Result<Correction, CliError> {
     let filter = CorrectionFilter { after: Some(U64::from(id.saturating_sub(1))), thing: None };
     let page: Vec<Correction> = node.call("pervade_getCorrections", json!([filter])).await?;
-    let correction = page.first().ok_or_else(|| node.error(format!("the node does not have correction {id} yet")))?;
-    print(node, correction).await;
+    page.into_iter().next().ok_or_else(|| node.error(format!("the node does not have correction {id} yet")))
+}
+
+async fn show(node: &Remote, id: u64) -> Result<(), CliError> {
+    print(node, &find(node, id).await?).await;
     Ok(())
 }
 
@@ -263,6 +328,9 @@ async fn print(node: &Remote, correction: &Correction) {
     print_field("status", &status);
     for agreement in &correction.agreements {
         let command = format!("pervade agreement correct {agreement} --readings {id}");
-        print_field("agreement", &format!("{agreement} bills the original readings; `{command}` drafts the amendment"));
+        print_field(
+            "agreement",
+            &format!("{agreement} bills the originals; unless it is amended already, run `{command}`"),
+        );
     }
 }

@@ -6,7 +6,7 @@ use super::{
 use crate::{
     CliError,
     commands::{
-        names,
+        corrections, names,
         time::{check_range, parse_duration, parse_time},
     },
     remote::{Remote, describe_error},
@@ -109,6 +109,7 @@ pub(super) async fn history(args: &HistoryArgs) -> Result<(), CliError> {
             client.aggregates(&summed, interval_ms, duplicates).await.map_err(|error| failed(&node, &error))?;
         print(aggregates.iter().map(aggregate_line));
         warn_if_empty(aggregates.len());
+        corrections::warn_of_pending(&node, &filter).await;
         return warn_of_gaps(&node, &filter).await;
     }
     let is_fleet = !filter.fleet.is_empty();

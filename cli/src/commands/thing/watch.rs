@@ -289,7 +289,7 @@ pub(super) fn line(entry: &ObservationEntry, now_ms: u64) -> String {
     };
     let duplicate = if entry.possible_duplicate { "  [possible duplicate]" } else { "" };
     let replayed = if entry.replayed { "  [replayed]" } else { "" };
-    let invalid = entry.correction.map(|id| format!("  [invalid according to correction {id}]")).unwrap_or_default();
+    let invalid = entry.correction.map(|id| format!("  [disputed by correction {id}]")).unwrap_or_default();
     let decoded = entry.decoded_by.map(|id| format!("  [decoded again by correction {id}]")).unwrap_or_default();
     let marks = format!("{remark}{replayed}{duplicate}{decoded}{invalid}");
     let value = &observation.value;

@@ -107,7 +107,7 @@ impl Redecoder<'_> {
         if !slots.contains(&own) {
             slots.iter_mut().filter(is_own).for_each(|slot| *slot = own);
         }
-        Ok(self.replace(&message, &slots, first, mapping)?.unwrap_or(row))
+        Ok(self.replace(&message, &slots, first, &row, mapping)?.unwrap_or(row))
     }
 
     /// Assigns a thing's logs in the current transaction to its messages.

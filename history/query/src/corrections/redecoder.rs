@@ -2,7 +2,8 @@
 //!
 //! A message keeps its times, because the indexes, the grants and the erasures find it by them. The readings that the
 //! message had with one subject and time form a [`Slot`], and each new value takes the place of the nearest slot. If no
-//! new value takes a time, the readings of that time stay, so a correction cannot make a message disappear.
+//! new value takes a time, the readings of that time stay, so a correction cannot make a message disappear. So does
+//! a reading whose field the new mapping does not find, as in a message from before that field was renamed.
 use super::calldata::PublishedMessages;
 use crate::{HistoryError, HistoryStores, private::latest_state};
 use alloy_primitives::{B256, Bytes};
@@ -46,6 +47,8 @@ pub(crate) struct Redecoder<'a> {
     mappings: Mappings,
     /// The last message that was decoded, with the mapping and the result. A message can have hundreds of slots.
     last: Option<(RawMessage, B256, Arc<[Observation]>)>,
+    /// The properties whose fields that message lacks, once they were needed.
+    absent: Option<Vec<B256>>,
     pub(super) published: PublishedMessages,
 }
 
@@ -53,7 +56,7 @@ impl<'a> Redecoder<'a> {
     pub(crate) fn new(stores: &'a HistoryStores, redecodings: Arc<Redecodings>) -> Self {
         let state = latest_state(stores);
         let mappings = Mappings::default();
-        Self { stores, redecodings, state, mappings, last: None, published: PublishedMessages::default() }
+        Self { stores, redecodings, state, mappings, last: None, absent: None, published: PublishedMessages::default() }
     }
 
     /// Returns the mapping that is to decode a record's message again, if any.
@@ -73,16 +76,28 @@ impl<'a> Redecoder<'a> {
         let decoded = decoder.and_then(|decoder| decoder.decode(message.source, message.time, &message.payload).ok());
         let values: Arc<[Observation]> = decoded.unwrap_or_default().observations.into();
         self.last = Some((message.clone(), mapping, values.clone()));
+        self.absent = None;
         Ok(values)
     }
 
-    /// Returns the records that replace the slot of `original`, or `None` if its readings stay. `slots` are all of the
-    /// message's slots, in order.
+    /// Returns whether the message that was decoded last lacks the field from which its mapping reads a property.
+    fn is_absent(&mut self, property: B256) -> Result<bool, HistoryError> {
+        let Some((message, mapping, values)) = &self.last else { return Ok(false) };
+        if self.absent.is_none() && values.iter().all(|value| value.property != property) {
+            let decoder = self.mappings.load(&mut self.state, *mapping)?;
+            self.absent = decoder.map(|it| it.absent_properties(message.source, message.time, &message.payload));
+        }
+        Ok(self.absent.as_ref().is_some_and(|absent| absent.contains(&property)))
+    }
+
+    /// Returns the records that replace `row`, the readings of the slot of `original`, or `None` if they stay. `slots`
+    /// are all of the message's slots, in order.
     pub(crate) fn replace(
         &mut self,
         message: &RawMessage,
         slots: &[Slot],
         original: &ObservationRecord,
+        row: &[ObservationRecord],
         mapping: B256,
     ) -> Result<Option<Vec<ObservationRecord>>, HistoryError> {
         let own = Slot::of(original);
@@ -96,7 +111,15 @@ impl<'a> Redecoder<'a> {
                 records.push(redecoded(original, value.clone(), mapping));
             }
         }
-        Ok(is_replaced.then_some(records))
+        if !is_replaced {
+            return Ok(None);
+        }
+        for kept in row {
+            if self.is_absent(kept.property)? {
+                records.push(with_correction(kept.clone(), mapping));
+            }
+        }
+        Ok(Some(records))
     }
 }
 
@@ -105,15 +128,18 @@ fn redecoded(original: &ObservationRecord, value: Observation, mapping_id: B256)
     let is_own_time = |time_source: u8| time_source == TimeSource::Payload as u8;
     let is_disputed =
         is_own_time(original.time_source) && is_own_time(value.time_source as u8) && value.time_ms != original.time_ms;
-    ObservationRecord {
-        origin: ObservationOrigin::Redecoded,
+    let time_source = if is_disputed { TimeSource::Fallback as u8 } else { original.time_source };
+    with_correction(
+        ObservationRecord { time_ms: original.time_ms, time_source, ..with_value(original, value) },
         mapping_id,
-        // Neither the device nor a quorum has vouched for this mapping.
-        trust_level: original.trust_level.min(TrustLevel::Gateway as u8),
-        time_ms: original.time_ms,
-        time_source: if is_disputed { TimeSource::Fallback as u8 } else { original.time_source },
-        ..with_value(original, value)
-    }
+    )
+}
+
+/// Returns a record as the result of a correction with a mapping.
+fn with_correction(record: ObservationRecord, mapping_id: B256) -> ObservationRecord {
+    // Neither the device nor a quorum has vouched for this mapping.
+    let trust_level = record.trust_level.min(TrustLevel::Gateway as u8);
+    ObservationRecord { origin: ObservationOrigin::Redecoded, mapping_id, trust_level, ..record }
 }
 
 /// Returns the record of a value, with the provenance of another record.

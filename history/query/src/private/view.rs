@@ -317,7 +317,7 @@ impl<'a> PrivateView<'a> {
             let row = Vec::from_iter(distinct.iter().map(|(_, it)| it).filter(|it| Slot::of(it) == *slot).cloned());
             let Some(first) = row.first().or(is_blank.then_some(blank)) else { continue };
             let replacement = match redecoder.mapping_for(stored.block_number, first) {
-                Some(mapping) => redecoder.replace(&raw, slots, first, mapping)?,
+                Some(mapping) => redecoder.replace(&raw, slots, first, &row, mapping)?,
                 None => None,
             };
             records.extend(replacement.unwrap_or(row));

@@ -106,6 +106,8 @@ pub struct RuleApplication {
     pub property: String,
     /// Each selector of the rule, with a description of the value that it selected.
     pub found: Vec<(String, String)>,
+    /// Whether the payload lacks something that the rule selects.
+    pub lacks_input: bool,
     /// The result of the application.
     pub outcome: RuleOutcome,
 }
@@ -153,8 +155,13 @@ impl RuleApplication {
         scope: Scope<'_>,
         outcome: RuleOutcome,
     ) -> Self {
-        let found = selectors.map(|selector| (selector.to_string(), describe_selection(selector, scope))).collect();
-        Self { rule, property, found, outcome }
+        let mut found = Vec::new();
+        let mut lacks_input = false;
+        for selector in selectors {
+            found.push((selector.to_string(), describe_selection(selector, scope)));
+            lacks_input |= matches!(scope.select(selector, &mut Work::new(&mut WorkCounter::default())), Ok(None));
+        }
+        Self { rule, property, found, lacks_input, outcome }
     }
 }
 
@@ -166,7 +173,13 @@ impl RuleApplication {
             Some((label.to_owned(), record.name.clone()))
         };
         let found = vec![example("dated", false)?, example("undated", true)?];
-        Some(Self { rule: format!("{at}/time"), property: String::new(), found, outcome: RuleOutcome::MixedTimes })
+        Some(Self {
+            rule: format!("{at}/time"),
+            property: String::new(),
+            found,
+            lacks_input: false,
+            outcome: RuleOutcome::MixedTimes,
+        })
     }
 
     /// Reports that no record matches the rule's selector.
@@ -178,7 +191,13 @@ impl RuleApplication {
             format!("no matching record; available records: {names}")
         };
         let selector = Selector::Record(selector.clone()).to_string();
-        Self { rule, property, found: vec![(selector, describe_selection)], outcome: RuleOutcome::NoValue }
+        Self {
+            rule,
+            property,
+            found: vec![(selector, describe_selection)],
+            lacks_input: true,
+            outcome: RuleOutcome::NoValue,
+        }
     }
 }
 
@@ -189,7 +208,13 @@ impl RuleApplication {
         let first = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or_default();
         let describe_selection =
             format!("no matching line; the first line is {}", RawValue::Text(first.to_owned()).describe());
-        Self { rule, property, found: vec![(selector.to_string(), describe_selection)], outcome: RuleOutcome::NoValue }
+        Self {
+            rule,
+            property,
+            found: vec![(selector.to_string(), describe_selection)],
+            lacks_input: true,
+            outcome: RuleOutcome::NoValue,
+        }
     }
 }
 

@@ -63,6 +63,7 @@ use operand::Operand;
 use pervade_rules::{MappingLimits, Rules, WorkPrices};
 use rule::Rule;
 use signed::SignatureRule;
+use std::collections::BTreeSet;
 use trace::Trace;
 
 /// The format of a payload.
@@ -371,6 +372,21 @@ impl Mapping {
             explained.clock_offset_seconds = offset_seconds;
         }
         explained
+    }
+
+    /// Returns the IDs of the properties that have a rule, but whose fields a payload lacks. A value that a rule finds
+    /// and then rejects or ignores is not absent.
+    pub fn absent_properties(&self, subject: B256, payload: &[u8], message_time: EventTime) -> Vec<B256> {
+        let mut trace = Trace::default();
+        let clock = Clock { now: message_time, enforces_tolerance: true };
+        let mut meter = PrivateMeter::new(self.protocol, payload);
+        if run::run(self, subject, payload, clock, &mut meter, Some(&mut trace)).is_err() {
+            return Vec::new();
+        }
+        let is_present =
+            |step: &&RuleApplication| !step.lacks_input || matches!(step.outcome, RuleOutcome::Observed { .. });
+        let present = BTreeSet::from_iter(trace.applied.iter().filter(is_present).map(|step| &step.property));
+        self.properties().filter(|property| !present.contains(&property.iri)).map(|property| property.id).collect()
     }
 
     fn reads_counters(&self) -> bool {

@@ -315,6 +315,25 @@ async fn long_a_correction_of_a_private_thing_needs_consent() -> eyre::Result<()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_a_correction_neither_misses_its_property_nor_silently_displaces_another() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let mapping = |member| super::explain::mapping(dir.path(), member);
+    let thing = printed_id(&testbed.run(&format!("thing add urn:a --mqtt BROKER/a {}", mapping("v")?))?, "thing")?;
+    testbed.publish("a", r#"{"v":1,"w":2}"#).await?;
+    wait_until("the reading", async || Ok(!testbed.observations(thing).await?.is_empty())).await?;
+    let correct = |command: &str| testbed.run(&format!("readings {command} urn:a --from 1h --reason wrong"));
+
+    assert!(correct("invalidate --property urn:levle").unwrap_err().to_string().contains("only readings of urn:level"));
+    correct(&format!("decode {}", mapping("w")?))?;
+    let again = format!("decode {}", mapping("x")?);
+    assert!(correct(&again).unwrap_err().to_string().contains("correction 1 has already decoded"));
+    correct(&format!("{again} --replace"))?;
+    correct("invalidate --property urn:level")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_a_wildcard_needs_a_topic_or_a_payload_that_names_the_device() -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;

@@ -54,6 +54,11 @@ impl Decoder {
         self.mapping.compiled().properties().filter(|property| property.is_counter).map(|property| property.id)
     }
 
+    /// Returns the IDs of the properties that the mapping reads, but whose fields a payload lacks.
+    pub fn absent_properties(&self, tag: B256, time: EventTime, payload: &[u8]) -> Vec<B256> {
+        self.mapping.compiled().absent_properties(tag, payload, time)
+    }
+
     /// Decodes the payload of a device's message.
     ///
     /// # Errors

@@ -82,6 +82,22 @@ async fn a_mapping_that_reads_nothing_loses_nothing_and_one_with_other_times_mov
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_reading_from_before_a_renaming_stays_but_one_that_the_new_mapping_ignores_goes() {
+    let mut fixture = Fixture::with_twins(OWNER).await;
+    fixture.deliver(&[1, 2].map(|value| Report::valid(1, value, [START_MS + value as u64; 2]))).await;
+    let ignoring = r#"{"time":{"path":"$.tAt","format":"unix-ms"},"observations":[
+        {"property":"urn:t","value":"$.t"},{"property":"urn:h","value":"$.h","absent":[102]}]}"#;
+
+    for (program, expected) in [(OUTDATED, &[1, 101, 2, 102][..]), (ignoring, &[1, 101, 2])] {
+        let mapping = fixture.define_mapping(program).await;
+        fixture.decode_again(Some(1), mapping, &(0..fixture.now_ms() + 10)).await;
+        for source in fixture.twins(1) {
+            assert_eq!(values(&fixture, source).await, expected, "{program}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_private_message_without_a_mapping_gains_readings() {
     let mut fixture = Fixture::with_twins(OWNER).await;
     let corrected = std::mem::take(&mut fixture.mapping);
