@@ -108,7 +108,7 @@ async fn long_an_alarm_stays_open_after_an_enrollment_and_after_pruning() -> eyr
     testbed.run("thing remove urn:f:1")?;
     let file = dir.path().join("devices.csv");
     std::fs::write(&file, "N\n1\n")?;
-    let enrolled = testbed.run(&format!("fleet enroll urn:f:{{{{N}}}} --csv {}", file.display()))?;
-    assert!(enrolled.contains("urn:f:1 was retired"), "{enrolled}");
+    let refusal = testbed.run(&format!("fleet enroll urn:f:{{{{N}}}} --csv {}", file.display())).unwrap_err();
+    assert!(refusal.to_string().contains("urn:f:1 was retired"), "{refusal}");
     Ok(())
 }

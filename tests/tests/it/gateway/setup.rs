@@ -203,7 +203,7 @@ async fn long_a_repeated_command_keeps_the_prefix_of_a_fleets_quota() -> eyre::R
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
 
-    for (stem, flags) in [("urn:a:", "--no-check"), ("urn:b:", "--no-check --private")] {
+    for (stem, flags) in [("urn:a:", "--no-check"), ("urn:b:", "--no-check --private --keep-public")] {
         let add = format!("fleet add {stem}{{{{N}}}} --mqtt BROKER/t/{{{{N}}}} {flags}");
         testbed.run(&format!("{add} --admit 1 --admit-prefix {stem}eu"))?;
         let fleet = printed_id(&testbed.run(&format!("{add} --admit 2"))?, "fleet")?;
