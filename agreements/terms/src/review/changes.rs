@@ -230,7 +230,7 @@ impl Changes<'_> {
             ("Most that the customer pays per period", self.amount(max_charge)),
             ("Most that the supplier pays per period", self.amount(max_credit)),
             ("Time for late readings", duration(waiting)),
-            ("Time to confirm a bill", duration(response)),
+            ("Time to state a closed period", duration(response)),
             ("Time to rule on a held amount", duration(ruling)),
             ("Time for the referee to correct a bill", duration(correction)),
             ("Margin around a period", duration(margin)),

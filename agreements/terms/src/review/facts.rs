@@ -219,7 +219,7 @@ fn times(offer: &Offer, description: &Description) -> Vec<ReviewFact> {
         fact("Time zone", description.time_zone.as_deref().unwrap_or("UTC")),
         fact("Offer open until", time(Some(&timing.expiry))),
         fact("Time for late readings", say::duration(timing.waitingSeconds.into())),
-        fact("Time to confirm a bill", say::duration(timing.responseSeconds.into())),
+        fact("Time to state a closed period", say::duration(timing.responseSeconds.into())),
         fact("Time to rule on a held amount", say::duration(timing.rulingSeconds.into())),
         fact("Time for the referee to correct a bill", say::duration(timing.correctionSeconds.into())),
         fact("Margin around a period", say::duration(timing.marginSeconds.into())),

@@ -200,7 +200,7 @@ fn every_field_that_changes_has_a_row() {
         (|it| it.offer.timing.noticeSeconds = 1, "Notice"),
         (|it| it.offer.timing.marginSeconds += 1, "Margin"),
         (|it| it.offer.timing.waitingSeconds += 1, "late readings"),
-        (|it| it.offer.timing.responseSeconds += 1, "to confirm"),
+        (|it| it.offer.timing.responseSeconds += 1, "to state"),
         (|it| it.offer.timing.rulingSeconds += 1, "to rule"),
         (|it| it.offer.timing.correctionSeconds = 0, "to correct"),
         (|it| it.offer.money.gapBearer = Bearer::Supplier, "borne by"),
