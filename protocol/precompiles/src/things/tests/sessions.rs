@@ -7,7 +7,7 @@ use crate::{
     memory_host::{MemoryHost, NOW},
     things::{
         IThings::{self as abi, Firing, FiringKind, KeyType, TriggerStatus, TrustLevel},
-        Things, plan, start_call,
+        Things, is_due, plan, start_call,
     },
 };
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
@@ -378,8 +378,19 @@ impl Session {
         }
     }
 
-    /// Simulates the end-of-block phase, which delivers every queued firing in order.
+    /// Simulates end-of-block phases, which must deliver every queued firing in order.
+    ///
+    /// A contract's calls can wait a block for the discarded firings of a deleted trigger that precede them.
     fn run_actions(&mut self) {
+        for _ in 0..=TRIGGERS_MAX {
+            if self.host.run(THINGS_ADDRESS, is_due).unwrap() {
+                self.end_block();
+            }
+        }
+        assert!(self.triggers.iter().all(|trigger| trigger.settled == trigger.firings));
+    }
+
+    fn end_block(&mut self) {
         let mut calls = Vec::new();
         let planned = self.host.run(THINGS_ADDRESS, |frame| {
             for (item, _) in plan(frame, 1 << 40)? {
@@ -394,7 +405,6 @@ impl Session {
             trigger.settled += u64::from(firing.kind == FiringKind::Triggered);
             assert!(call.to == trigger.owner && [0, trigger.settled].contains(&firing.number), "trigger {id}");
         }
-        assert!(self.triggers.iter().all(|trigger| trigger.settled == trigger.firings));
     }
 
     /// Asserts that all getters agree with the model.
