@@ -6,10 +6,11 @@ use crate::{
     commands::{names, text::print_field},
 };
 use alloy_primitives::B256;
-use pervade_attestation::KeyType;
+use pervade_attestation::{KeyType, PublicKey};
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{IThings, fleet};
 use pervade_semantics::Mapping;
+use pervade_things::description;
 
 fn invalid(reason: impl Into<String>) -> CliError {
     CliError::Setting { setting: "meter-key", reason: reason.into() }
@@ -52,6 +53,33 @@ pub(super) async fn register(account: &Account, args: &AddArgs, owned: B256, map
             account.send(THINGS_ADDRESS, &IThings::rotateKeyCall { thing, keyType: key_type, key: key.into() }).await?;
         }
         print_field("meter key", &format!("{id}: only the records that it signs count"));
+    }
+    if names::is_fleet(&args.id) && !args.meter_keys.is_empty() {
+        rebind(account, owned, mapping).await?;
+    }
+    Ok(())
+}
+
+/// Binds to `mapping` the keys of a fleet's meters whose own mapping the fleet no longer uses. The chain would otherwise
+/// reject their records.
+async fn rebind(account: &Account, fleet: B256, mapping: B256) -> Result<(), CliError> {
+    let node = &account.node;
+    let in_use = description::mappings(&names::get(node, fleet).await?.unwrap_or_default().description);
+    let mut rotations = Vec::new();
+    for device in names::owned_by(node, account.address()).await?.iter().filter(|it| it.fleet == Some(fleet)) {
+        let Some(known) = names::get(node, device.thing).await? else { continue };
+        let parts = known.key.split_last_chunk().filter(|_| known.key.len() == PublicKey::METER_KEY_BYTES);
+        if let Some((point, _)) = parts.filter(|(_, bound)| !in_use.contains(&B256::new(**bound))) {
+            rotations.push(IThings::rotateKeyCall {
+                thing: device.thing,
+                keyType: (known.key_type as u8).try_into().unwrap_or(IThings::KeyType::__Invalid),
+                key: [point, &mapping[..]].concat().into(),
+            });
+        }
+    }
+    account.send_all(THINGS_ADDRESS, &rotations).await?;
+    if !rotations.is_empty() {
+        print_field("meter keys", &format!("{} more now use the new mapping", rotations.len()));
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Connects devices with `pervade` commands, and checks that all of their values reach the chain.
 use super::webhooks::{WEBHOOKS, printed};
+use alloy_primitives::{B256, hex};
 use pervade_testkit::{Process, free_ports};
-use pervade_tests::gateway::{BrokerProtocol, CliTestbed, printed_id, wait_until};
+use pervade_tests::gateway::{BrokerProtocol, CliTestbed, gateway_key, printed_id, wait_until};
 use serde_json::{Value, json};
 use std::{net::TcpListener, process::Command, time::UNIX_EPOCH};
 
@@ -330,6 +331,34 @@ async fn long_a_correction_neither_misses_its_property_nor_silently_displaces_an
     assert!(correct(&again).unwrap_err().to_string().contains("correction 1 has already decoded"));
     correct(&format!("{again} --replace"))?;
     correct("invalidate --property urn:level")?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_all_keys_of_a_fleet_of_meters_follow_its_mapping() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let point = |number| gateway_key(number).credential().verifying_key().to_encoded_point(false);
+    let flag = |number| format!("--meter-key urn:a:{number}=secp256k1:{}", hex::encode(point(number)));
+    let add = |mapping: &str, keys: String| {
+        let command = "fleet add urn:a:{{N}} --mqtt BROKER/a/{{N}}";
+        printed_id(&testbed.run(&format!("{command} --mapping {mapping} {keys}"))?, "mapping")
+    };
+    let second_key = async || {
+        let thing = printed_id(&testbed.run("thing show urn:a:2")?, "thing")?;
+        eyre::Ok(testbed.node.rpc.call("pervade_getThing", json!([thing])).await?["key"].clone())
+    };
+    let bound_to = |mapping: B256| json!(hex::encode_prefixed([point(2).as_bytes(), &mapping[..]].concat()));
+
+    let first = add("models/smart-meter/ocmf.mapping.json", format!("{} {}", flag(1), flag(2)))?;
+    assert_eq!(second_key().await?, bound_to(first));
+    let mut changed: Value = include_str!("../../../../contracts/models/smart-meter/ocmf.mapping.json").parse()?;
+    changed["description"] = "A corrected mapping".into();
+    let file = dir.path().join("changed.json");
+    std::fs::write(&file, changed.to_string())?;
+    let second = add(&file.display().to_string(), flag(1))?;
+    assert_ne!(first, second);
+    assert_eq!(second_key().await?, bound_to(second));
     Ok(())
 }
 
