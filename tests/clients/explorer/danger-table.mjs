@@ -77,7 +77,7 @@ export async function dangerTable(site) {
     founded({ name: 'the expulsion of a validator', codes: ['invalid-proposal'], ...expulsion }),
     development({ name: 'an expulsion that leaves access', codes: ['thing-gateway-stays', 'access-stays'], ...expulsion }),
     development({ name: 'the removal of the only validator', codes: ['invalid-proposal'], ...removal(own) }),
-    founded({ name: 'a vote that halts the chain', codes: ['quorum-lost'], before: () => site.nodes[3].kill(), ...vote(1) }),
+    founded({ name: 'a vote that halts the chain', codes: ['quorum-lost'], before: () => site.stopValidator(3), ...vote(1) }),
     founded({ name: 'a proposal that would halt the chain', codes: ['quorum-lost'], ...removal(second) }),
     founded({ name: 'the removal of the stopped validator', codes: [], ...removal(fourth) }),
   ].filter(Boolean);

@@ -86,6 +86,14 @@ export class FoundedSite extends Site {
     await this.startNode(0);
   }
 
+  /// Kills a validator, and waits until the first node has lost its connection. Before that, no node can tell.
+  async stopValidator(index) {
+    const peers = async () => Number(await this.call('net_peerCount'));
+    await until('a connection to each validator', async () => (await peers()) === this.nodes.length - 1);
+    await this.nodes[index].kill();
+    await until('the end of the connection', async () => (await peers()) < this.nodes.length - 1);
+  }
+
   /// The environment of commands that sign with one of the first member's keys.
   environment(role = 'voter') {
     return { ...process.env, PERVADE_RPC: `${this.url}/${OPERATOR_KEY}`, PERVADE_KEY: this.keyFile(0, `${role}.json`), PERVADE_PASSWORD: this.keyFile(0, `${role}-password.txt`) };

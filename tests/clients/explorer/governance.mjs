@@ -174,7 +174,7 @@ async function onFoundedNetwork(site) {
   });
 
   await site.step('a vote that the user insists on stalls the chain, and the overview says who is missing', async () => {
-    await site.nodes[3].kill();
+    await site.stopValidator(3);
     const page = await view('', { account: site.owner, ...SIZES.phone });
     await openVote(page, 1);
     await shows(page, 'The chain would halt after this change', STEP_MS_MAX);
