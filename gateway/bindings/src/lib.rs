@@ -91,6 +91,7 @@ pub use session::BrokerSession;
 pub use sparkplug::{
     is_sparkplug_data,
     payload::{Metric, MetricValue, MetricValues, Payload},
+    unplaced_sparkplug_topics,
 };
 pub use subscription::{
     AckHandle, AckWindow, Delivery, InboundMessage, Presence, Resumption, Settlement, Subscription,

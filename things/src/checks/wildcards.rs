@@ -48,8 +48,9 @@ pub(crate) fn check_edge_nodes(plan: &mut Plan<'_>, id: &str, draft: &Value, ear
     let known = earlier.map(without_edge_node).unwrap_or_default();
     if let Some(topic) = without_edge_node(draft).into_iter().find(|topic| is_fleet(id) && !known.contains(topic)) {
         let message = sentence!(
-            "With {}, devices could stay online after their edge node has died. Replace each + for the group or the edge \
-             node with its name, or with a placeholder that is also in the fleet's ID.",
+            "With {}, a new gateway could not ask a quiet edge node for its devices, and would show them as offline. \
+             Replace each + for the group or the edge node with its name, or with a placeholder that is also in the \
+             fleet's ID.",
             Part::text(topic)
         );
         plan.refuse("sparkplug-wildcard", message);

@@ -89,6 +89,12 @@ pub fn is_sparkplug_data(topic: &str) -> bool {
     SparkplugTopic::parse(topic).is_some_and(|topic| matches!(topic.kind, "NDATA" | "DDATA"))
 }
 
+/// Returns the data topics that stand for the sender of a message while its group or its edge node is unknown, and so is `+`.
+pub fn unplaced_sparkplug_topics(topic: &str) -> Vec<String> {
+    let forms = SparkplugTopic::parse(topic).into_iter().flat_map(SparkplugTopic::unplaced_forms);
+    forms.map(|form| form.with_kind("DATA")).collect()
+}
+
 /// A parsed Sparkplug topic. `device` is empty for an edge node's own topics.
 #[derive(Debug, Clone, Copy)]
 struct SparkplugTopic<'a> {
@@ -125,6 +131,11 @@ impl<'a> SparkplugTopic<'a> {
 
     fn edge_node(self) -> Self {
         Self { device: "", ..self }
+    }
+
+    /// Returns the topic with `+` for its group, for its edge node, and for both.
+    fn unplaced_forms(self) -> [Self; 3] {
+        [Self { group: "+", ..self }, Self { node: "+", ..self }, Self { group: "+", node: "+", ..self }]
     }
 }
 
@@ -201,6 +212,9 @@ impl SparkplugHost {
 
     /// Adds a device that has reported to an earlier process, given its data topic. Its edge node is then asked for a
     /// rebirth, and that node's death covers it.
+    ///
+    /// A device whose topic has `+` for the group or the edge node is *unplaced*. No one can be asked for its birth, and no
+    /// death would cover it, so it [expires](Self::expire) unless one of its messages shows where it is.
     pub(crate) fn remember(&mut self, name: &str) {
         let Some(topic) = SparkplugTopic::parse(name) else { return };
         let Some(node) = self.nodes.get_or_insert(topic.edge_node().with_kind("CMD"), EdgeNode::default) else {
@@ -212,6 +226,20 @@ impl SparkplugHost {
             self.bytes = self.bytes.saturating_add(name.len());
         }
         self.evict();
+    }
+
+    /// Moves the sender of a message to its edge node, if it has been unplaced.
+    fn place(&mut self, topic: SparkplugTopic<'_>) {
+        if !SparkplugTopic::parse(&self.data_topic).is_some_and(|own| own.group == "+" || own.node == "+") {
+            return;
+        }
+        for form in topic.unplaced_forms() {
+            let node = self.nodes.peek_mut(&form.edge_node().with_kind("CMD"));
+            if let Some(birth) = node.and_then(|node| node.births.remove(topic.device)) {
+                self.bytes = self.bytes.saturating_sub(birth.bytes);
+                self.remember(&topic.with_kind("DATA"));
+            }
+        }
     }
 
     /// Handles a new connection by requesting a rebirth from every known edge node. Edge nodes only report changes, so
@@ -306,6 +334,7 @@ impl SparkplugHost {
         mut message: Payload,
         now: Instant,
     ) -> Result<Vec<SparkplugEvent>, Failure> {
+        self.place(topic);
         let key = topic.edge_node().with_kind("CMD");
         match topic.kind {
             "NBIRTH" | "DBIRTH" => {

@@ -270,3 +270,19 @@ fn death_counts_if_the_edge_node_may_have_restarted_unseen() {
     host.on_connect(Instant::now());
     assert!(handle_message(&mut host, "NDEATH/line-1", &death(0)).contains(&dead("DDATA/line-1/mill")));
 }
+
+#[test]
+fn device_of_an_unknown_edge_node_is_dead_unless_it_reports() {
+    let mut host = host("DDATA/+/+");
+    for device in ["lathe", "mill", "drill"] {
+        host.remember(&format!("spBv1.0/plant/DDATA/+/{device}"));
+    }
+    let connected_at = Instant::now();
+    assert_eq!(host.on_connect(connected_at), [], "a wildcard cannot be asked for a birth");
+    // The controls show their edge nodes, one with a birth and one with data.
+    handle_message(&mut host, "DBIRTH/line-1/mill", BIRTH);
+    handle_message(&mut host, "DDATA/line-2/drill", DATA);
+
+    assert_eq!(host.expire(connected_at + BIRTH_TIMEOUT, |_| true), [dead("DDATA/+/lathe")]);
+    assert!(handle_message(&mut host, "NDEATH/line-2", &death(0)).contains(&dead("DDATA/line-2/drill")));
+}

@@ -5,7 +5,9 @@ use super::{
     assignments::{load_devices, store_devices},
 };
 use crate::{GatewayError, chain::Chain};
-use pervade_bindings::{InboundMessage, Presence, is_sparkplug_data, limits::ATTEMPT_TIMEOUT, percent_decoded};
+use pervade_bindings::{
+    InboundMessage, Presence, is_sparkplug_data, limits::ATTEMPT_TIMEOUT, percent_decoded, unplaced_sparkplug_topics,
+};
 use pervade_contracts::{IThings, fleet};
 use pervade_journal::Journal;
 use pervade_rpc_types::ThingPage;
@@ -18,11 +20,20 @@ const DEVICES_MAX: usize = 16_384;
 
 /// Updates the devices with a message. Returns whether it has changed them.
 pub(super) fn note_device(devices: &mut BTreeSet<String>, message: &InboundMessage) -> bool {
-    if message.presence == Some(Presence::Offline) {
-        return devices.remove(&message.topic);
+    let is_offline = message.presence == Some(Presence::Offline);
+    if !is_sparkplug_data(&message.topic) || (!is_offline && devices.contains(&message.topic)) {
+        return false;
     }
-    let is_new = is_sparkplug_data(&message.topic) && !devices.contains(&message.topic);
-    is_new && devices.len() < DEVICES_MAX && devices.insert(message.topic.clone())
+
+    // The node may have listed the device without its edge node.
+    let mut is_changed = false;
+    for unplaced in unplaced_sparkplug_topics(&message.topic) {
+        is_changed |= devices.remove(&unplaced);
+    }
+    if is_offline {
+        return devices.remove(&message.topic) || is_changed;
+    }
+    devices.len() < DEVICES_MAX && devices.insert(message.topic.clone())
 }
 
 /// Gives a new journal the devices of a fleet that have reported to other gateways. `topic` is the fleet's topic
@@ -117,8 +128,9 @@ fn add_device<'a>(devices: &mut BTreeSet<String>, topic: &str, values: impl Into
     for (name, value) in values {
         own = own.replace(&format!("{{{{{name}}}}}"), &value);
     }
-    // A retired device has no values, and a wildcard stands for names that the node does not have.
-    if is_sparkplug_data(&own) && !own.contains(['{', '+']) && devices.len() < DEVICES_MAX {
+    // A retired device has no values. A wildcard for the group or the edge node stays until the device reports.
+    let has_any_device = own.contains("/DDATA/") && own.ends_with("/+");
+    if is_sparkplug_data(&own) && !own.contains('{') && !has_any_device && devices.len() < DEVICES_MAX {
         devices.insert(own);
     }
 }
@@ -140,6 +152,26 @@ mod tests {
             add_device(&mut devices, "spBv1.0/g/DDATA/{{N}}/{{D}}", values_in(fleet_id, id).unwrap_or_default());
             assert_eq!(devices.first().map(String::as_str), expected, "{id}");
         }
+    }
+
+    #[test]
+    fn device_has_a_wildcard_for_its_edge_node_until_it_reports() {
+        let mut devices = BTreeSet::new();
+        for name in ["lathe", "mill", "saw"] {
+            add_device(&mut devices, "spBv1.0/+/DDATA/+/{{D}}", [("D", name.to_owned())]);
+        }
+        // The control names no device.
+        add_device(&mut devices, "spBv1.0/g/DDATA/{{N}}/+", [("N", "line".to_owned())]);
+        assert_eq!(devices.len(), 3);
+
+        let mut window = AckWindow::new();
+        for (topic, presence) in
+            [("spBv1.0/g/DDATA/line/mill", None), ("spBv1.0/+/DDATA/+/saw", Some(Presence::Offline))]
+        {
+            let message = InboundMessage { topic: topic.to_owned(), presence, ..window.put("".into(), None) };
+            assert!(note_device(&mut devices, &message), "{topic}");
+        }
+        assert_eq!(Vec::from_iter(devices), ["spBv1.0/+/DDATA/+/lathe", "spBv1.0/g/DDATA/line/mill"]);
     }
 
     #[tokio::test]
