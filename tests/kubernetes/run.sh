@@ -57,10 +57,10 @@ upgrade() { helm upgrade --install acme "$root/deploy/helm/pervade" --values val
 # Runs the pod that the StatefulSet controller has created. Podman 4 ignores a Secret's mode and fsGroup, so the volumes
 # become directories with the permissions that a kubelet would set.
 play() {
-  local pod=acme-$1 name=check$$-$1 secret key
+  local pod=acme-$1 name=check$$-$1 volume mode secret key
   eventually kubectl get pod "$pod"
   kubectl get pod "$pod" -o json > "$pod.json"
-  secret=$(jq -r '.spec.volumes[].secret.secretName // empty' "$pod.json")
+  secret=$(jq -r '.spec.volumes[] | select(.name == "settings").secret.secretName' "$pod.json")
   kubectl get secret "$secret" -o json > secret.json
   jq --arg name "$name" --arg work "$work" --slurpfile secret secret.json '
     .metadata = {name: $name} | del(.status) | .spec.hostNetwork = true | .spec.restartPolicy = "Never"
@@ -69,10 +69,15 @@ play() {
     | del(.spec.containers[0] | .ports, .resources, .livenessProbe, .startupProbe) | .spec.containers[0].imagePullPolicy = "Never"
   ' "$pod.json" > play.json
   jq -r '.spec.volumes[].hostPath.path' play.json | xargs install -d -m 2775 -g "$(jq .spec.securityContext.fsGroup play.json)"
-  for key in $(jq -r '.data | keys[]' secret.json); do
-    jq -r --arg key "$key" '.data[$key]' secret.json | base64 -d > "settings/$name/$key"
+  for volume in settings tls; do
+    jq --arg volume "$volume" '.spec.volumes[] | select(.name == $volume).secret' "$pod.json" > volume.json
+    kubectl get secret "$(jq -r .secretName volume.json)" -o json > secret.json
+    for key in $(jq -r --slurpfile secret secret.json '.items[]?.key // ($secret[0].data | keys[])' volume.json); do
+      jq -r --arg key "$key" '.data[$key]' secret.json | base64 -d > "$volume/$name/$key"
+    done
+    mode=$(jq .defaultMode volume.json)
+    chmod "$(printf %o "$mode")" "$volume/$name"/*
   done
-  chmod "$(printf %o "$(jq '.spec.volumes[].secret.defaultMode // empty' "$pod.json")")" "settings/$name"/*
   echo "127.0.0.1 localhost $(kubectl get services -o 'jsonpath={..metadata.name}')" > hosts
   podman kube play --quiet play.json > play.log
 }
@@ -92,6 +97,9 @@ pervade member join genesis.json --dir acme
 sed -i '/^\[gateway\]/,/^$/d' acme/node.toml
 . acme/client.env
 key=${PERVADE_RPC##*/}
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 825 -subj /CN=acme -keyout tls.key -out tls.crt \
+  -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:acme-validator,DNS:acme-second,IP:127.0.0.1
+export SSL_CERT_FILE=$work/tls.crt PERVADE_RPC=https://127.0.0.1:8545/$key
 admin=(--key acme-keys/admin.json --password acme-keys/admin-password.txt)
 
 echo '== The API server enforces the restricted profile'
@@ -115,16 +123,20 @@ prints 'violates PodSecurity' kubectl run unrestricted --image "$image"
 echo '== The validator makes blocks'
 cat > values.yaml << END
 image: $image
+tls: {secret: acme-tls}
 validator: {secret: acme-validator}
 END
 kubectl create secret generic acme-validator \
   --from-file=acme/{node.toml,genesis.json,nodekey,api-keys.txt,validator.json,password.txt,agent.json,agent-password.txt,backup-recipients.txt}
+kubectl create secret generic acme-tls --from-file={tls.crt,tls.key,ca.crt=tls.crt}
+prints 'plain text' upgrade --set tls.secret=
 prints 'key twice' upgrade --set second.secret=acme-validator
 upgrade
 play validator-0
 probe validator-0
 podman exec "check$$-validator-0-pervade" sh -ec 'test "$(id -u)" = 10001; test ! -w /var/tmp; test ! -w .; getent hosts acme-validator'
 eventually has_block "$PERVADE_RPC" 3
+if has_block "http://127.0.0.1:8545/$key" 3; then exit 1; fi
 
 echo '== A private reading passes the gateway, the validator, the second node and the sink'
 pervade member second-node second --host acme-second-p2p --port 30304 --dir acme "${admin[@]}"
@@ -133,10 +145,10 @@ archiver_key=$(openssl rand -hex 24)
 printf '%s\n' "$sink_key read,sink,private" "$archiver_key read,archive,private" >> second/api-keys.txt
 kubectl create secret generic acme-second --from-file=second
 kubectl create secret generic acme-gateway --from-file=acme/{gateway.json,gateway-password.txt,gateway.toml} \
-  --from-literal=rpc-url="http://acme-validator:8545/$key,http://acme-second:8546/$key"
-kubectl create secret generic acme-erp --from-literal=rpc-url="http://acme-second:8546/$sink_key" \
+  --from-literal=rpc-url="https://acme-validator:8545/$key,https://acme-second:8546/$key"
+kubectl create secret generic acme-erp --from-literal=rpc-url="https://acme-second:8546/$sink_key" \
   --from-literal=sink-url=http://127.0.0.1:8080 --from-literal=signing-secret="whsec_$(openssl rand -base64 32)"
-kubectl create secret generic acme-archiver --from-literal=rpc-url="http://acme-second:8546/$archiver_key"
+kubectl create secret generic acme-archiver --from-literal=rpc-url="https://acme-second:8546/$archiver_key"
 cat >> values.yaml << END
 second: {secret: acme-second, ports: {p2p: 30304, rpc: 8546, metrics: 9546}}
 gateway:
@@ -165,6 +177,7 @@ for pod in second-0 gateway-0; do
   probe $pod
 done
 play sink-erp-0
+test ! -e "tls/check$$-sink-erp-0/tls.key"
 play archiver-second-0
 pervade thing add urn:probe --private --mqtt mqtt://127.0.0.1:1883/probe --no-check "${admin[@]}" \
   --mapping "$root/contracts/models/climate/json-sensor.mapping.json" --gateway "0x$(jq -r .address acme/gateway.json)"
@@ -189,11 +202,11 @@ eventually prints Terminating kubectl get pod acme-validator-0
 [ "$(kubectl get pods -l app.kubernetes.io/component=validator -o 'jsonpath={.items[*].metadata.uid}')" \
   = "$(jq -r .metadata.uid acme-validator-0.json)" ]
 podman pod rm --force "check$$-validator-0"
-head=$(pervade checkpoint --rpc "http://127.0.0.1:8546/$key" | cut -d: -f1)
+head=$(pervade checkpoint --rpc "https://127.0.0.1:8546/$key" | cut -d: -f1)
 kubectl delete pod acme-validator-0 --force --wait=false
 play validator-0
 grep -q log.format play.json
-eventually has_block "http://127.0.0.1:8546/$key" $((head + 3))
+eventually has_block "https://127.0.0.1:8546/$key" $((head + 3))
 
 echo '== Uninstalling keeps the volumes'
 helm uninstall acme

@@ -4,6 +4,14 @@
 image: ""
 imagePullSecrets: []
 
+# JSON-RPC carries API keys and private readings between the pods, so the chart needs one of these.
+tls:
+  # A Secret with tls.crt and tls.key for the nodes' Services, and ca.crt, which their clients trust. cert-manager
+  # creates such Secrets. Each rpc-url then starts with https.
+  secret: ""
+  # Set this instead if a service mesh or the cluster's network encrypts all traffic between pods.
+  encryptedNetwork: false
+
 # Whether the validator, the second node and the gateway must run on different machines.
 separateMachines: true
 

@@ -24,7 +24,7 @@ spec:
   ports: {{ toJson .ports }}
 {{- end }}
 
-{{/* One pod with its volume and Service. It also takes a `command`, and `secretEnv`, which maps variables to keys of the Secret. */}}
+{{/* One pod with its volume and Service. It also takes a `command`, `isNode`, and `secretEnv`, which maps variables to keys of the Secret. */}}
 {{- define "pervade.workload" }}
 {{- $values := mergeOverwrite (deepCopy .root.Values.defaults) .values }}
 {{- $name := printf "%s-%s" .root.Release.Name .name }}
@@ -116,6 +116,13 @@ spec:
             {{- with $values.ports }}
             - {name: PERVADE_METRICS, value: "0.0.0.0:{{ .metrics }}"}
             {{- end }}
+            {{- if and .root.Values.tls.secret (eq .name "gateway") }}
+            - {name: PERVADE_GATEWAY_CA, value: /etc/pervade-tls/ca.crt}
+            {{- else if and .root.Values.tls.secret (not .isNode) }}
+            - {name: SSL_CERT_FILE, value: /etc/pervade-tls/ca.crt}
+            # That file would otherwise replace the system's authorities.
+            - {name: SSL_CERT_DIR, value: /etc/ssl/certs}
+            {{- end }}
             {{- range $variable, $key := .secretEnv }}
             - name: {{ $variable }}
               valueFrom:
@@ -149,11 +156,23 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: settings, mountPath: /etc/pervade, readOnly: true}
+            {{- if .root.Values.tls.secret }}
+            - {name: tls, mountPath: /etc/pervade-tls, readOnly: true}
+            {{- end }}
             - {name: data, mountPath: /var/lib/pervade}
             - {name: tmp, mountPath: /tmp}
       volumes:
         - name: settings
           secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+        {{- if .root.Values.tls.secret }}
+        - name: tls
+          secret:
+            secretName: {{ quote .root.Values.tls.secret }}
+            defaultMode: 0440
+            {{- if not .isNode }}
+            items: [{key: ca.crt, path: ca.crt}]
+            {{- end }}
+        {{- end }}
         # A claim template would give a second replica its own sign state. With one claim, that replica cannot start.
         - name: data
           persistentVolumeClaim: {claimName: {{ $values.existingClaim | default $name | quote }}}
