@@ -14,6 +14,8 @@ use tokio::sync::watch;
 pub struct PrivateProgress {
     /// The member that lists this node's key, unless it has been expelled.
     pub member: Option<u32>,
+    /// The member that the operator has chosen, while `member` is `None` because it does not list this node.
+    pub awaited_member: Option<u32>,
     /// Whether the node has caught up with the chain since it started. Until then, the store may hold erased data and
     /// must not be read.
     pub is_synced: bool,

@@ -155,13 +155,18 @@ pub struct Identity {
 impl Identity {
     /// Returns the member that the node acts for. The operator must have chosen it, because any member can list the node.
     pub(crate) fn member(&self, head: &Head<'_>, members: &Members) -> Result<Option<u32>> {
-        let expected = match (self.member, self.account) {
+        let lists_node = |nodes: &Vec<NodeId>| self.node.is_none_or(|node| nodes.contains(&node));
+        let chosen = self.chosen_member(head)?;
+        Ok(chosen.filter(|chosen| members.0.iter().any(|(id, nodes)| id == chosen && lists_node(nodes))))
+    }
+
+    /// Returns the member that the operator has chosen, whether or not it lists the node.
+    pub(crate) fn chosen_member(&self, head: &Head<'_>) -> Result<Option<u32>> {
+        Ok(match (self.member, self.account) {
             // Revoking the agent's key must not make the node drop its streams, because its feeds would pass them.
             (None, Some(account)) => permissions_and_member(head.spec, &head.view, account, head.number)?.1,
             (member, _) => member,
-        };
-        let lists_node = |nodes: &Vec<NodeId>| self.node.is_none_or(|node| nodes.contains(&node));
-        Ok(expected.filter(|expected| members.0.iter().any(|(id, nodes)| id == expected && lists_node(nodes))))
+        })
     }
 }
 

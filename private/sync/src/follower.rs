@@ -350,6 +350,7 @@ impl Follower {
         let erasing = self.streams.iter().filter(|(id, it)| !it.is_erased(store) && store.statistics(**id).batches > 0);
         let progress = PrivateProgress {
             member: self.member,
+            awaited_member: if self.member.is_none() { self.service.identity.chosen_member(head)? } else { None },
             is_synced: self.has_caught_up,
             erasing: erasing.map(|(id, _)| *id).collect(),
             block: head.number,

@@ -14,7 +14,7 @@ use pervade_private_store::{Access, Position, Scope};
 use pervade_rpc_types::{BatchPosition, EventDetail, EventFilter, EventId, EventKind, LoggedEvent};
 use pervade_storage::{ObservationRecord, StorageError};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     ops::{Range, RangeInclusive},
     sync::Arc,
     time::{Duration, Instant},
@@ -296,6 +296,30 @@ fn gap_at(log: &PrivateLog, batch: u64, period: Period, batch_block: Option<U64>
     (log.id.block, event)
 }
 
+/// Returns the gap for a batch that the member may read, of a stream that the node does not store. The node may not be
+/// listed yet, or its operator has declined the owner. If that changes, the client will have passed the batch.
+fn unstored_gap(
+    view: &mut PrivateView<'_>,
+    filter: &EventFilter,
+    log: &PrivateLog,
+    batch: u64,
+    grants: &[Reader],
+) -> Result<Option<(u64, LoggedEvent)>, HistoryError> {
+    if grants.is_empty() {
+        return Ok(None);
+    }
+    let Some(Selection { devices, .. }) = select(view, filter, log.stream)? else { return Ok(None) };
+    let header = view.header(log.stream, batch)?;
+    let is_in_range = filter.from_time_ms.is_none_or(|from_ms| from_ms.to::<u64>() <= header.lastMs)
+        && filter.to_time_ms.is_none_or(|to_ms| header.firstMs <= to_ms.to::<u64>());
+    let is_granted = grants.iter().any(|grant| {
+        let is_selected = grant.device.is_zero() || devices.is_empty() || devices.contains(&grant.device);
+        is_selected && header.overlaps(grant.from_time, grant.to_time)
+    });
+    let period = Period { from_ms: header.firstMs, to_ms: header.lastMs.saturating_add(1) };
+    Ok((is_in_range && is_granted).then(|| gap_at(log, batch, period, None)))
+}
+
 /// Reads the batches of commitments from the position `from` on. It stops with the message that reaches `limit`.
 ///
 /// An owner decides what its messages cost, so the page also has a time limit, and names the owner that has used it up.
@@ -313,11 +337,20 @@ pub(super) fn read(
     let mut times = BTreeMap::<u32, Duration>::new();
     let [from_time_ms, to_time_ms] = [filter.from_time_ms, filter.to_time_ms].map(|time| time.map(|time| time.to()));
     let time_max = stores.call_time_max.min(SCAN_TIME_MAX);
+    let mut unstored = BTreeMap::new();
 
     for log in logs {
         let PrivateLog { id, stream, .. } = *log;
         let is_relevant = match &log.change {
-            PrivateChange::Batch(_) => view.is_reader(stream),
+            PrivateChange::Batch(_) if view.is_reader(stream) => true,
+            PrivateChange::Batch(batch) => {
+                let grants = match unstored.entry(stream) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(view.own_grants(stream)?),
+                };
+                events.gaps.extend(unstored_gap(view, filter, log, *batch, grants)?);
+                false
+            }
             PrivateChange::Granted(grant) => view.progress.member == Some(grant.member) && view.is_reader(stream),
             // Any owner can name the member as a reader, but only an agreement has its consent.
             PrivateChange::AccessEnded(ended) => {

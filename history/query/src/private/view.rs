@@ -21,7 +21,10 @@ use pervade_contracts::{
     Rules,
     private::{BatchHeader, PrivateStream, Tombstone},
 };
-use pervade_evm_ext::{mapping, private::PrivateState};
+use pervade_evm_ext::{
+    mapping,
+    private::{PrivateState, Reader},
+};
 use pervade_private_access::{Mappings, PrivateProgress, PrivateStreams, Replay, decode_log};
 use pervade_private_store::{MessageFault, Position, Readings, Store, StoredMessage};
 use pervade_rpc_types::{
@@ -180,6 +183,16 @@ impl<'a> PrivateView<'a> {
     /// Returns whether the member is a reader of a stream, or has been one.
     pub(crate) fn is_reader(&self, stream: B256) -> bool {
         self.progress.streams.contains_key(&stream) || self.store().statistics(stream).batches > 0
+    }
+
+    /// Returns the spans in which the node's member may read a stream, even if the node does not store that stream.
+    pub(crate) fn own_grants(&mut self, stream: B256) -> Result<Vec<Reader>, HistoryError> {
+        let Some(member) = self.progress.member.or(self.progress.awaited_member) else { return Ok(Vec::new()) };
+        if self.stream(stream)?.member == member {
+            return Ok(vec![Reader { member, device: B256::ZERO, from_time: 0, to_time: u64::MAX, margin: 0 }]);
+        }
+        let readers = self.stores.readers.get(self.stores.storage(), &mut self.state, stream)?;
+        Ok(readers.iter().filter(|reader| reader.member == member).copied().collect())
     }
 
     /// Checks that a stream can be read now.

@@ -188,6 +188,33 @@ async fn feed_reports_the_batches_that_are_granted_after_it_has_passed_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn feed_reports_the_granted_batches_of_a_stream_that_the_node_does_not_store() {
+    const HOUR_MS: u64 = 3_600_000;
+    let mut fixture = Fixture::start(READER).await;
+    fixture.add_reader(None, 2 * HOUR_MS).await;
+    fixture.withheld.extend([1, 2, 3]);
+    for hour in 1..=3 {
+        fixture.commit(&[(1, hour * HOUR_MS, 7)]).await;
+    }
+
+    // The operator has declined the owner, or the node is not listed yet. The controls are a member without a grant, and none.
+    for (member, awaited_member, gaps) in [
+        (Some(READER), None, vec![2, 3]),
+        (None, Some(READER), vec![2, 3]),
+        (None, Some(OWNER), vec![1, 2, 3]),
+        (Some(READER + 1), None, vec![]),
+        (None, None, vec![]),
+    ] {
+        let block = fixture.node.storage.head().number();
+        let progress = PrivateProgress { member, awaited_member, is_synced: true, block, ..Default::default() };
+        fixture.service.progress.send_replace(Arc::new(progress));
+        let filter = EventFilter { kinds: vec![EventKind::Reading], private: true, ..Default::default() };
+        let found = readings_and_gaps(&mut Feed::new(fixture.local(), filter), &mut Cursor::default()).await;
+        assert_eq!(found, (0, gaps), "{member:?} {awaited_member:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn feed_finds_the_same_private_readings_without_their_blocks() {
     let mut fixture = Fixture::start(OWNER).await;
     for value in 1..=3 {
