@@ -128,6 +128,9 @@ pub(super) async fn enroll(
     let added = import.added;
     let rejected = import.rejected;
     print_field("devices", &format!("{added} enrolled, {} unchanged", rows.saturating_sub(added + rejected)));
+    if added > 0 {
+        super::fleet::print_replay_note();
+    }
     if fleet.private && added > 0 {
         print_backup_reminder();
     }

@@ -234,9 +234,12 @@ async fn enroll(args: &EnrollArgs) -> Result<(), CliError> {
         let ids: Vec<_> = checked.into_iter().map(|(id, _)| id).chain(waiting).collect();
         rule.devices.extend(ids.clone());
         fleet.set_rule(&account, rule).await?;
-        for id in ids {
+        for id in &ids {
             let tag: B256 = account.node.call("pervade_getPrivateTag", json!([name, id])).await?;
             print_field("thing", &format!("{tag}  {}", id.escape_debug()));
+        }
+        if !ids.is_empty() {
+            print_replay_note();
         }
         return Ok(());
     }
@@ -252,13 +255,15 @@ async fn enroll(args: &EnrollArgs) -> Result<(), CliError> {
             print_field("thing", &format!("{}  {id}", fleet::instance_name(name, id)));
         }
     }
-    if args.waiting && !checked.is_empty() {
-        print_field(
-            "note",
-            "their earlier messages stay dead letters until you run `pervade thing replay` for the fleet",
-        );
+    if !checked.is_empty() {
+        print_replay_note();
     }
     Ok(())
+}
+
+/// Says what becomes of the messages that devices have sent before their enrollment.
+pub(super) fn print_replay_note() {
+    print_field("note", "any earlier messages stay dead letters until you run `pervade thing replay` for the fleet");
 }
 
 fn parse(device: &str, variables: &[&str]) -> BTreeMap<String, String> {

@@ -135,7 +135,8 @@ async fn replays_after_an_enrollment(flags: &str) -> eyre::Result<()> {
     let replayed = testbed.run("thing replay urn:x:{{N}}")?;
     assert!(replayed.contains("1 replayed since its start, 2 still kept"), "{replayed}");
     add("w")?;
-    testbed.run("fleet enroll urn:x:{{N}} N=new")?;
+    assert!(testbed.run("fleet enroll urn:x:{{N}} N=new")?.contains("pervade thing replay"));
+    assert!(!testbed.run("fleet enroll urn:x:{{N}} --admit 0")?.contains("pervade thing replay"));
     testbed.run("thing replay urn:x:{{N}}")?;
     explained(testbed, id, |output| output.contains("0 kept, 3 replayed")).await?;
     let found = readings(testbed, "fleet", fleet, 2, received_ms).await?;
