@@ -10,7 +10,7 @@
 //! [`crate::Bindings`] does everything that the protocols have in common: it selects the form, applies the operator's
 //! policy, limits the time of an attempt, reconnects subscriptions, and unpacks and decrypts payloads.
 use crate::{
-    config::Settings,
+    config::{BindingsConfig, Settings},
     context::BindingContext,
     error::{ConfigError, Failure},
     exchange::{BindingResponse, Exchange},
@@ -133,6 +133,27 @@ pub(crate) trait Binding: Debug + Sync {
     /// Returns the kind of session in which a broker keeps the messages of a subscription. By default, there is none.
     fn session_kind(&self, _target: &Target) -> Option<SessionKind> {
         None
+    }
+
+    /// Returns the text with which the operator has the names of sessions at `target` start, if the protocol has any.
+    fn client_id_prefix(&self, _config: &BindingsConfig, _target: &Target) -> Option<String> {
+        None
+    }
+
+    /// Creates a session that receives nothing and outlasts its connection. Returns whether it has existed already.
+    ///
+    /// # Errors
+    /// Returns the [`Failure`] of the connection.
+    async fn open_empty_session(&self, _call: Call<'_>, _session: &str) -> Result<bool, Failure> {
+        Ok(false)
+    }
+
+    /// Deletes a session of [`Self::open_empty_session`].
+    ///
+    /// # Errors
+    /// Returns the [`Failure`] of the connection.
+    async fn delete_session(&self, _call: Call<'_>, _session: &str) -> Result<(), Failure> {
+        Ok(())
     }
 
     /// Ends a subscription for good: delivers what its session has queued, and deletes a session of the gateway's own.

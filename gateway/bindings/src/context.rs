@@ -25,6 +25,15 @@ pub(crate) struct BindingContext {
     pub(crate) states: SharedStates,
     /// The on-chain identities of the thing and of this gateway, if they are known.
     pub(crate) assignment: Option<Assignment>,
+    /// See [`Thing::with_client_id_prefix`].
+    pub(crate) client_id_prefix: Option<String>,
+}
+
+/// The things that can be done with a session that has no subscription.
+#[derive(Clone, Copy)]
+pub(crate) enum EmptySession {
+    Open,
+    Delete,
 }
 
 /// The state that bindings keep between calls, with at most one value of each type.
@@ -78,6 +87,30 @@ impl BindingContext {
             Err(failure) => Err(failure),
             Ok(never) => match never {},
         }
+    }
+
+    /// Applies `action` to the session `name` at the broker of a subscription. Returns whether [`EmptySession::Open`] has
+    /// found that session.
+    pub(crate) async fn with_empty_session(
+        &self,
+        thing: &Thing,
+        operation: Operation,
+        affordance: &str,
+        name: &str,
+        action: EmptySession,
+    ) -> Result<bool, Failure> {
+        let attempt = Box::pin(async {
+            let (admitted, exchange) = self.choose(thing, operation, affordance, &Input::default(), [0; 32]).await?;
+            let context = &self.for_form(admitted.target(), &exchange.form);
+            let call = Call { context, admitted: &admitted, exchange: &exchange };
+            let binding = admitted.target().scheme.profile().binding;
+            match action {
+                EmptySession::Open => binding.open_empty_session(call, name).await,
+                EmptySession::Delete => binding.delete_session(call, name).await.map(|()| false),
+            }
+        });
+        let attempt = tokio::time::timeout(self.policy.config().attempt_timeout, attempt).await;
+        attempt.unwrap_or_else(|_| Err(Failure::timeout()))
     }
 
     /// Selects the first usable form. If there is none, returns the most informative failure, preferring a policy

@@ -6,7 +6,7 @@ use crate::{
     command::{Convention, Handover, Stage},
     compression,
     config::BindingsConfig,
-    context::{BindingContext, SharedStates},
+    context::{BindingContext, EmptySession, SharedStates},
     device_field::DeviceField,
     error::{ConfigError, Failure, FailureCode},
     exchange::BindingResponse,
@@ -72,11 +72,18 @@ impl Bindings {
     /// Returns the context for one operation. It exposes only the rules and credentials that serve `origin`.
     fn context(&self, origin: Option<DescriptionOrigin>, operation: Operation) -> BindingContext {
         let policy = Policy::new(self.config.clone(), self.resolver.clone(), Scope::new(origin, operation));
-        BindingContext { policy, trust: self.trust.clone(), states: self.states.clone(), assignment: None }
+        BindingContext {
+            policy,
+            trust: self.trust.clone(),
+            states: self.states.clone(),
+            assignment: None,
+            client_id_prefix: None,
+        }
     }
 
     fn context_of(&self, thing: &Thing, operation: Operation) -> BindingContext {
-        BindingContext { assignment: thing.assignment, ..self.context(thing.origin, operation) }
+        let client_id_prefix = thing.client_id_prefix.clone();
+        BindingContext { assignment: thing.assignment, client_id_prefix, ..self.context(thing.origin, operation) }
     }
 
     /// Runs the servers of the bindings that accept connections, and calls `announce` with the URL of each. Returns at
@@ -127,6 +134,43 @@ impl Bindings {
             first_valid = first_valid.or(Some(target));
         }
         BrokerSession::at(first_valid?)
+    }
+
+    /// Returns the configured prefix of a session's client ID, if its protocol has client IDs.
+    pub fn client_id_prefix(&self, session: &BrokerSession) -> Option<String> {
+        let target = session.target();
+        target.scheme.profile().binding.client_id_prefix(&self.config, target)
+    }
+
+    /// Returns whether an affordance reaches the same sessions in `thing` and in its `earlier` description, as it does
+    /// through two names of one broker. Returns `None` if the earlier broker cannot be asked.
+    ///
+    /// This creates an empty session with a random name at one address, and looks for it at the other. It touches no
+    /// session of a subscription, so it gives the same answer after an interruption.
+    ///
+    /// # Errors
+    /// Returns the [`Failure`] of the connection for `thing`.
+    pub fn has_same_broker<'a>(
+        &'a self,
+        thing: &'a Thing,
+        earlier: &'a Thing,
+        operation: Operation,
+        affordance: &'a str,
+    ) -> BoxFuture<'a, Result<Option<bool>, Failure>> {
+        Box::pin(async move {
+            let name = &format!("pv{}", hex::encode(rand::random::<[u8; 10]>()));
+            let new = self.context_of(thing, operation);
+            let old = self.context_of(earlier, operation);
+            new.with_empty_session(thing, operation, affordance, name, EmptySession::Open).await?;
+            let is_same = old.with_empty_session(earlier, operation, affordance, name, EmptySession::Open).await.ok();
+
+            // An empty session that stays behind does no harm.
+            let _ = new.with_empty_session(thing, operation, affordance, name, EmptySession::Delete).await;
+            if is_same == Some(false) {
+                let _ = old.with_empty_session(earlier, operation, affordance, name, EmptySession::Delete).await;
+            }
+            Ok(is_same)
+        })
     }
 
     /// Returns whether the description has patterns by which the messages of the device decide a command.

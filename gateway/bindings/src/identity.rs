@@ -73,6 +73,8 @@ pub enum StreamPosition {
         /// The offset of the message.
         offset: u64,
     },
+    /// After this offset, up to which a subscription with another name has read the same stream.
+    Inherited(u64),
     /// At the time of the first connection, in Unix milliseconds, because no message has arrived since.
     Since(u64),
 }

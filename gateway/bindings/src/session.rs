@@ -28,6 +28,10 @@ impl BrokerSession {
         Some(Self { target, kind })
     }
 
+    pub(crate) fn target(&self) -> &Target {
+        &self.target
+    }
+
     /// Returns whether any affordance can continue this session, and not only the one that has started it.
     pub fn is_transferable(&self) -> bool {
         self.kind == SessionKind::NamedQueue
@@ -48,8 +52,12 @@ impl BrokerSession {
 
     /// Returns whether both may be the same session, so that they cannot be connected at once.
     pub fn excludes(&self, other: &Self) -> bool {
-        let has_same_client_id = self.kind == SessionKind::Topic && other.kind == SessionKind::Topic;
-        self.has_same_name(other) || (has_same_client_id && self.has_same_broker(other))
+        self.has_same_name(other) || (self.has_same_client_id(other) && self.has_same_broker(other))
+    }
+
+    /// Returns whether both have one client ID whatever their topics, provided that they belong to one affordance.
+    pub fn has_same_client_id(&self, other: &Self) -> bool {
+        self.kind == SessionKind::Topic && other.kind == SessionKind::Topic
     }
 
     /// Returns whether both are the same session if their brokers are the same, which can have several names.

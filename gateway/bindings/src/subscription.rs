@@ -355,6 +355,9 @@ impl SubscriptionSink {
     pub(crate) fn stream_position(&mut self) -> Option<StreamPosition> {
         // An offset is only valid in the stream that it came from.
         let current = self.connection.endpoint;
+        if let Some(StreamPosition::Inherited(offset)) = self.position {
+            self.position = Some(StreamPosition::After { endpoint: current, offset });
+        }
         self.position.take_if(|it| matches!(it, StreamPosition::After { endpoint, .. } if *endpoint != current));
         if self.needs_renewal() && self.position.take().is_some() {
             self.flags.has_left_position.store(true, Ordering::Relaxed);

@@ -480,6 +480,11 @@ impl<'a> Transaction<'a> {
         Ok(abandoned.filter_map(|row| row.key.last_chunk::<8>().copied()).map(u64::from_be_bytes).collect())
     }
 
+    /// Returns whether a session is recorded, as current or as abandoned.
+    pub fn has_session(&self, source: B256, session: u64) -> Result<bool, JournalError> {
+        Ok(self.get(SESSIONS, &session_key(source, session))?.is_some())
+    }
+
     /// Records that sessions have delivered what they queued while they were abandoned.
     pub fn reclaim_sessions(&mut self, source: B256, sessions: &[u64]) -> Result<(), JournalError> {
         sessions.iter().try_for_each(|session| self.put(SESSIONS, &session_key(source, *session), &[]))

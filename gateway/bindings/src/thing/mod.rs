@@ -153,6 +153,7 @@ pub struct Thing {
     document: Map<String, Value>,
     pub(crate) origin: Option<DescriptionOrigin>,
     pub(crate) assignment: Option<Assignment>,
+    pub(crate) client_id_prefix: Option<String>,
 }
 
 impl Thing {
@@ -171,7 +172,8 @@ impl Thing {
             return Err(Failure::malformed("description is not a JSON object"));
         };
         let base = document.get("base").and_then(Value::as_str).map(str::to_owned);
-        Ok(Self { base, prefixes: prefixes(document.get("@context")), document, origin: None, assignment: None })
+        let prefixes = prefixes(document.get("@context"));
+        Ok(Self { base, prefixes, document, origin: None, assignment: None, client_id_prefix: None })
     }
 
     /// Sets the origin of the description. A thing without an origin can use only the rules that serve anyone.
@@ -184,6 +186,12 @@ impl Thing {
     #[must_use]
     pub fn with_assignment(self, assignment: Assignment) -> Self {
         Self { assignment: Some(assignment), ..self }
+    }
+
+    /// Replaces the operator's prefix for client IDs, to reach a session that was started with an earlier one.
+    #[must_use]
+    pub fn with_client_id_prefix(self, prefix: String) -> Self {
+        Self { client_id_prefix: Some(prefix), ..self }
     }
 
     /// Returns the member `name` of an affordance.

@@ -542,6 +542,19 @@ async fn long_rabbitmq_drain_takes_the_backlog_and_deletes_only_the_own_queue() 
     assert_eq!(first.body[..], *b"4");
     assert!(!first.identity.connection.is_resumed, "the drained queue was not deleted");
 
+    // A second port leads to the same queues. The control is a port that the gateway may not use.
+    let proxy = TcpProxy::to(broker.port).await;
+    let credential = format!(
+        "[[credential]]\n{SERVES}host = '{HOST}'\nport = {}\nkind = 'basic'\nuser = 'pervade'\nsecret = 'password'\n",
+        proxy.port
+    );
+    let with_alias = self::gateway(broker.port, &(allow("amqp", HOST, proxy.port) + &credential), "s3cret");
+    let earlier = exchange(proxy.port, "amq.topic", "sensor");
+    for (bindings, expected) in [(&with_alias, Some(true)), (&gateway, None)] {
+        let found = bindings.has_same_broker(&sensor, &earlier, Operation::SubscribeEvent, "e").await;
+        assert_eq!(found.unwrap(), expected);
+    }
+
     // A queue that the form names stays, with what has arrived since the start of the drain.
     let door = queue(broker.port, "door", "");
     send(&door, 5).await;
@@ -637,6 +650,7 @@ async fn long_rabbitmq_stream_is_drained_and_skipped_if_stale() {
     // The control is the position in another stream.
     for (position, expected) in [
         (position, &["2", "3"][..]),
+        (Some(StreamPosition::Inherited(offset)), &["2", "3"]),
         (Some(StreamPosition::Since(0)), &["1", "2", "3"]),
         (Some(StreamPosition::After { endpoint: endpoint ^ 1, offset }), &[]),
     ] {

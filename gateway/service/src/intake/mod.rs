@@ -55,6 +55,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Instant,
 };
 use withheld::Withheld;
 
@@ -144,6 +145,8 @@ pub(super) struct Intake {
     has_noted_marks: bool,
     /// The warning that is due if the broker turns out to have a backlog.
     backlog_warning: Option<&'static str>,
+    /// The end of the time in which a predecessor has received the same messages in another session.
+    overlap_end: Option<Instant>,
     /// The start of a subscription that the journal did not know, until its first message.
     unrecorded_at_ms: Option<u64>,
     /// A token of which each message holds a clone until it is durable. The value is the longest time that this has
@@ -195,6 +198,7 @@ impl Intake {
             needs_new_session,
             has_noted_marks,
             backlog_warning,
+            overlap_end: None,
             unrecorded_at_ms,
             unsynced: Arc::default(),
         }
@@ -244,6 +248,11 @@ impl Intake {
             let source = feed.source;
             let _ = self.to.journal.transact(move |transaction| transaction.forget_aliases(source, &aliases)).await;
         }
+    }
+
+    /// Has the messages that were received until now marked, because a predecessor may have journaled them too.
+    pub(super) fn on_overlap_ended(&mut self) {
+        self.overlap_end = Some(Instant::now());
     }
 
     pub(super) fn on_disconnected(&mut self) {
@@ -459,6 +468,9 @@ impl Intake {
         let connection = message.identity.connection;
         let has_copies = !connection.is_exclusive || matches!(message.identity.id, MessageId::Offset(_));
         if verdict == DeliveryStatus::New && self.has_stale_backlog && connection.is_resumed && has_copies {
+            verdict = DeliveryStatus::Uncertain;
+        }
+        if verdict == DeliveryStatus::New && self.overlap_end.is_some_and(|end| received_at <= end) {
             verdict = DeliveryStatus::Uncertain;
         }
         // A queue or stream that the form names exists before its first subscription.

@@ -31,6 +31,10 @@ pub(crate) struct PrivateFeed {
     /// A secret for the names of sessions. The journal stores hashes of them together with brokers and topics.
     pub(crate) salt: B256,
     pub(crate) is_fleet: bool,
+    /// Whether the gateway has committed nothing since it was added to the stream, as of the subscriptions' start.
+    pub(crate) has_joined: bool,
+    /// Whether the stream had a tombstone by then.
+    pub(crate) has_erasures: bool,
 }
 
 impl PrivateFeed {
@@ -40,7 +44,7 @@ impl PrivateFeed {
 
     pub(crate) fn with_salt(own: Address, gateways: &[Address], salt: B256, is_fleet: bool) -> Self {
         let division = RwLock::new(Division { gateways: gateways.to_vec(), handover: Vec::new() });
-        Self { own: vec![own], division, salt, is_fleet }
+        Self { own: vec![own], division, salt, is_fleet, has_joined: false, has_erasures: false }
     }
 
     /// Adds the lists of a handover, which may name any of the `accounts` that this gateway has had.

@@ -4,8 +4,9 @@
 //! # Invariants
 //! - Messages, device IDs and definitions go only to the node's private methods. The status, the metrics and the log
 //!   above the level `debug` name only the stream.
-//! - Each journaled message is committed exactly once and in order, unless its stream stops naming this gateway.
+//! - Each journaled message is committed exactly once and in order, unless its stream stops naming this gateway for a time.
 mod feed;
+mod joins;
 mod task;
 
 pub(crate) use feed::{Duty, PrivateFeed, unwrap_envelope};
@@ -102,6 +103,12 @@ impl PrivateStreams {
     /// Provides the context. A chain client stays usable after its session, so the first context is kept.
     pub(super) fn connect(&mut self, context: Context) {
         self.context.get_or_insert_with(|| Arc::new(context));
+        // A stream may have left and returned meanwhile, so it is looked up before its messages are committed.
+        for running in self.streams.values() {
+            let mut state = running.state.lock();
+            state.payer = None;
+            state.is_outdated = true;
+        }
     }
 
     /// Returns the streams for the next step of the publisher, which keeps them until [`Self::on_step`] lacks them.

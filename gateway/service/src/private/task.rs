@@ -1,5 +1,5 @@
 //! The task of one private stream. It fetches the definition and keeps it up to date.
-use super::{Context, PrivateFeed, TaskState};
+use super::{Context, PrivateFeed, TaskState, joins::Arrival};
 use crate::{
     GatewayError,
     chain::{RegisteredThing, TrustLevel},
@@ -12,7 +12,7 @@ use crate::{
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
 use pervade_bindings::Principal;
-use pervade_contracts::IPrivateStreams;
+use pervade_contracts::IPrivateStreams::{self, PrivateStream};
 use pervade_journal::CLOCK_SKEW_MAX;
 use pervade_private_store::Definition;
 use pervade_rpc_types::PrivateDefinition;
@@ -23,6 +23,7 @@ use tokio::time::sleep;
 const UNREPLACED: &str = "the stream names this gateway's old key; its owner must run `pervade gateway replace`";
 const MOVED: &str = "devices have changed gateways without a handover, so messages in transit may be lost or repeated";
 const UNASSIGNED: &str = "the stream was retired or assigned to other gateways before its messages were committed";
+const RETURNED: &str = "the stream has returned from other gateways, so the messages from that time are not committed";
 
 pub(super) struct StreamTask {
     context: Arc<Context>,
@@ -96,7 +97,11 @@ impl StreamTask {
             std::mem::replace(&mut status.gateways, registered.gateways.clone())
         };
         let principal = principal.map_err(|failure| Hold::node(failure.reason))?;
-        let definition = self.definition().await?;
+        let on_chain =
+            context.chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(Hold::node)?;
+        let definition = self.definition(&on_chain).await?;
+        let has_erasures = on_chain.tombstones > 0;
+        let has_joined = Box::pin(self.arrive(&definition, has_erasures)).await?;
         let handover = definition.handover();
         // A contract or a script can change the list without the handover of `pervade fleet add`.
         let share = |gateways: &[Address]| (gateways.len(), gateways.iter().position(|it| *it == context.own));
@@ -107,13 +112,45 @@ impl StreamTask {
 
         let Definition { id, is_fleet, secret, .. } = definition.clone();
         let description = definition.gateway_description();
-        let feed = PrivateFeed::new(context.own, &registered.gateways, secret, is_fleet)
+        let mut feed = PrivateFeed::new(context.own, &registered.gateways, secret, is_fleet)
             .with_handover(handover, context.journal.accounts());
+        feed.has_joined = has_joined;
+        feed.has_erasures = has_erasures;
         context.dead_letters.erase(&context.chain, &definition, feed.salt).await.map_err(Hold::node)?;
         let registered = RegisteredThing { id, description, trust_level: TrustLevel::Gateway, ..registered };
         self.deliver(Lookup::Defined(OwnedThing { registered, principal: Ok(principal) }, Arc::new(feed))).await;
         self.report(None);
         Ok(Some(principal))
+    }
+
+    /// Returns whether the gateway has just [joined](super::joins) the stream, and deals with that once.
+    async fn arrive(&self, definition: &Definition, has_erasures: bool) -> Result<bool, Hold> {
+        let Context { own, chain, journal, status, .. } = &*self.context;
+        let own = *own;
+        let stream = self.stream;
+        let Some(join) = definition.joins().remove(&own) else { return Ok(false) };
+        let sequence =
+            chain.view(&IPrivateStreams::sequenceOfCall { stream, gateway: own }).await.map_err(Hold::node)?;
+        let Some(arrival) = Arrival::of(stream, &join, &journal.accounts(), sequence) else { return Ok(false) };
+        if journal.transact(move |transaction| arrival.is_recorded(transaction)).await.map_err(Hold::node)? {
+            return Ok(true);
+        }
+
+        // The gateway may be collecting from its stored assignment. A subscription is listed until its last message is durable.
+        self.deliver(Lookup::Undefined).await;
+        self.withdraw().await;
+        while status.sources().list().iter().any(|source| source.thing == stream) {
+            sleep(PRIVATE_TICK).await;
+        }
+
+        let now_ms = journal.now_ms();
+        let recorded = journal.transact(move |transaction| arrival.record(transaction, own, has_erasures, now_ms));
+        let messages = recorded.await.map_err(Hold::node)?;
+        if messages > 0 {
+            count_messages("rejected", messages as usize);
+            status.reject(stream, RETURNED);
+        }
+        Ok(true)
     }
 
     /// Keeps the messages of a stream that names other gateways, because one of them may be this gateway's next key.
@@ -145,10 +182,9 @@ impl StreamTask {
     }
 
     /// Fetches the stream's definition from the node, and checks it against the chain.
-    async fn definition(&self) -> Result<Definition, Hold> {
+    async fn definition(&self, on_chain: &PrivateStream) -> Result<Definition, Hold> {
         let chain = &self.context.chain;
         let stream = self.stream;
-        let on_chain = chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(Hold::node)?;
         let advice = format!(
             "connect the gateway to a node of the owner's member {}, with an API key that has the role private",
             on_chain.member

@@ -2,7 +2,7 @@
 //!
 //! A row has the thing's identifier as its key, and the JSON result of `pervade_getThing` as its value. The rows are only
 //! a cache. The rows of private streams are secrets of the journal, which are destroyed with the assignment.
-use super::{Feed, SubscribedThing};
+use super::{Feed, SubscribedThing, client_ids::prefix_key};
 use crate::{
     chain::{Chain, RegisteredThing},
     diagnosis::fetch_definition,
@@ -17,8 +17,8 @@ use tokio::{sync::watch, time::timeout};
 
 const ASSIGNMENTS: Table = Table("assignments");
 /// The definitions of the mappings by which long messages are split. The key is a thing's ID followed by a mapping's.
-/// The table also has the Sparkplug devices of each subscription, which are deleted in the same way.
-const MAPPINGS: Table = Table("assigned mappings");
+/// The table also has each subscription's Sparkplug devices and the prefix of its client ID, which are deleted in the same way.
+pub(super) const MAPPINGS: Table = Table("assigned mappings");
 
 /// The value of an assignment. The name of a private one is its stream's identifier followed by zeros.
 #[derive(Serialize, Deserialize)]
@@ -135,7 +135,7 @@ impl Assignments {
 
     /// Stores the things that have changed. Only those with a subscription are kept, which bounds their number.
     ///
-    /// A thing keeps its earlier description while it drains sessions, so that a restart drains them again.
+    /// A thing keeps its earlier description while it drains or checks sessions, so that a restart repeats that.
     pub(super) async fn save(
         &mut self,
         things: &BTreeMap<B256, SubscribedThing>,
@@ -145,13 +145,15 @@ impl Assignments {
         let mut rows = Vec::new();
         let mut mappings = BTreeSet::new();
         let mut in_use = Vec::<(B256, Vec<u64>)>::new();
-        let is_draining = |id: &B256| things.get(id).is_some_and(SubscribedThing::is_draining);
-        let (postponed, due): (BTreeSet<B256>, BTreeSet<B256>) = self.changed.iter().copied().partition(is_draining);
+        let is_changing = |id: &B256| things.get(id).is_some_and(SubscribedThing::is_changing);
+        let (postponed, due): (BTreeSet<B256>, BTreeSet<B256>) = self.changed.iter().copied().partition(is_changing);
         for id in &due {
             self.dormant.remove(id);
             let thing = things.get(id).filter(|thing| !thing.tasks.is_empty());
             let tasks = thing.iter().flat_map(|thing| &thing.tasks);
-            mappings.extend(tasks.flat_map(|task| [mapping_key(&task.feed), devices_key(&task.feed)]));
+            mappings.extend(
+                tasks.flat_map(|task| [mapping_key(&task.feed), devices_key(&task.feed), prefix_key(&task.feed)]),
+            );
             if thing.is_some() || self.stored.contains(id) {
                 let mut current = things.get(id).map(SubscribedThing::sessions).unwrap_or_default();
                 if !self.suspended.contains(id) {
@@ -181,9 +183,6 @@ impl Assignments {
                     transaction.set_sessions(*id, sessions, own, now_ms)?;
                 }
                 for (id, thing) in &rows {
-                    if thing.is_none() {
-                        super::brokers::forget(transaction, *id)?;
-                    }
                     let name = id.concat_const(B256::ZERO);
                     // Delete the definitions of the mappings that the thing no longer uses.
                     let public = transaction.rows(MAPPINGS, id.as_slice(), None, usize::MAX)?;

@@ -2,8 +2,8 @@
 use super::mapping::FeedMapping;
 use crate::{private::PrivateFeed, sources::SourceEntry};
 use alloy_primitives::{Address, B256};
-use pervade_bindings::{FailureCode, Tenant, Unpacker};
-use pervade_journal::{FeedId, JournaledMessage};
+use pervade_bindings::{FailureCode, StreamPosition, Tenant, Unpacker};
+use pervade_journal::{FeedId, Journal, JournaledMessage};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicU64, Ordering},
@@ -21,6 +21,10 @@ pub(crate) struct Feed {
     /// The hashes of the sessions that a private subscription has used just before, under other names of the broker or at
     /// other brokers. Until it has connected, nothing that waits there can have been published.
     pub(crate) former_names: Vec<u64>,
+    /// The subscription that has read the same named queue or stream before the affordance was renamed.
+    pub(crate) former_key: Option<FeedId>,
+    /// Whether a private subscription has yet to rule out a [stale session](super::stale).
+    pub(crate) is_unchecked: AtomicBool,
     /// Whether the subscription has connected.
     pub(crate) has_connected: AtomicBool,
     /// The thing or fleet that the subscription belongs to.
@@ -70,6 +74,19 @@ impl Feed {
     /// Returns a hash of the subscription's URLs.
     pub(super) fn address(&self) -> u64 {
         self.sessions.iter().fold(0, |hash, session| hash ^ session)
+    }
+
+    /// Returns the hashes that stand for the URLs. The last of all stands for the subscription itself.
+    pub(super) fn url_sessions(&self) -> &[u64] {
+        self.sessions.split_last().map(|(_, of_urls)| of_urls).unwrap_or_default()
+    }
+
+    /// Returns the place in a RabbitMQ stream that the subscription has reached under its former name.
+    pub(super) async fn inherited_position(&self, journal: &Journal) -> Option<StreamPosition> {
+        let former = self.former_key?;
+        let state = journal.transact(move |transaction| transaction.feed(former)).await.ok()??;
+        let since = (state.arrived_at_ms != 0).then_some(StreamPosition::Since(state.arrived_at_ms));
+        state.offset.map(StreamPosition::Inherited).or(since)
     }
 
     /// Returns whether the source has several gateways, of which one suffices.

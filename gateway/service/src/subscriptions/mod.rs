@@ -1,10 +1,12 @@
 //! Maintains subscriptions to the events and properties of all things that name this gateway.
 mod assignments;
 mod brokers;
+mod client_ids;
 mod drain;
 mod feed;
 mod mapping;
 mod sparkplug;
+mod stale;
 mod task;
 mod unpublished;
 
@@ -21,7 +23,7 @@ use super::{
 use crate::{GatewayError, config::ServiceSettings};
 use alloy_primitives::{Address, B256, keccak256};
 use assignments::{Assignments, StoredThing};
-use drain::{Drain, Predecessors};
+use drain::{Drain, Predecessors, Start};
 use mapping::FeedMapping;
 use pervade_bindings::{
     Assignment, Bindings, BrokerSession, DescriptionOrigin, Failure, Operation, Principal, Tenant, Tenants, Thing,
@@ -67,23 +69,27 @@ struct RunningFeed {
     task: AbortHandle,
 }
 
-/// The session of a private subscription that has been stopped, with the [`Feed::former_names`] for its successor.
+/// The session of a subscription that has been stopped, with the [`Feed::former_names`] for its successor.
 struct ReplacedSession {
     feed: FeedId,
     session: BrokerSession,
     names: Vec<u64>,
+    is_unchecked: bool,
 }
 
 impl RunningFeed {
     fn replaced(&self) -> Option<ReplacedSession> {
         let feed = &self.feed;
-        let session = self.session.clone().filter(|_| feed.private.is_some())?;
-        // The last hash stands for the subscription itself, and not for one of its URLs.
-        let mut names = BTreeSet::from_iter(feed.sessions.split_last()?.1.iter().copied());
+        let session = self.session.clone()?;
+        let mut names = BTreeSet::new();
+        if feed.private.is_some() {
+            names.extend(feed.url_sessions().iter().copied());
+        }
         if !feed.has_connected.load(Ordering::Relaxed) {
             names.extend(&feed.former_names);
         }
-        Some(ReplacedSession { feed: feed.key, session, names: Vec::from_iter(names) })
+        let is_unchecked = feed.is_unchecked.load(Ordering::Relaxed);
+        Some(ReplacedSession { feed: feed.key, session, names: Vec::from_iter(names), is_unchecked })
     }
 
     fn is_finished(&self) -> bool {
@@ -110,20 +116,40 @@ struct SubscribedThing {
     is_complete: bool,
     /// The sessions of earlier descriptions.
     drains: Vec<Drain>,
-    /// The sessions of the previous description of a private stream.
-    replaced: Vec<ReplacedSession>,
+    /// The sessions of the previous description, if there is one.
+    replaced: Option<Vec<ReplacedSession>>,
 }
 
 impl SubscribedThing {
-    fn is_draining(&self) -> bool {
-        self.drains.iter().any(Drain::is_running)
+    /// Returns whether sessions have yet to be drained or checked.
+    fn is_changing(&self) -> bool {
+        self.drains.iter().any(Drain::is_running) || self.feeds().any(|feed| feed.is_unchecked.load(Ordering::Relaxed))
+    }
+
+    /// Returns the stopped subscriptions whose form has named the same place at the same broker as `session`.
+    fn replaced_at<'a>(&'a self, session: &'a BrokerSession) -> impl Iterator<Item = &'a ReplacedSession> {
+        self.replaced.iter().flatten().filter(|old| old.session.is_same(session))
+    }
+
+    /// Returns whether the subscription `key` can find erased readings in `session`, because it has just come there.
+    fn may_find_stale(&self, key: FeedId, session: &BrokerSession) -> bool {
+        let Some(private) = &self.private else { return false };
+        let has_come = private.has_joined || (private.has_erasures && self.replaced.is_some());
+        let is_continued = self.replaced_at(session).any(|old| old.feed == key && !old.is_unchecked);
+        has_come && !is_continued && !session.is_transferable()
+    }
+
+    /// Returns the [`Feed::former_key`] of the subscription `key`.
+    fn former_key(&self, key: FeedId, session: &BrokerSession) -> Option<FeedId> {
+        let is_renamed = session.is_transferable() && self.replaced_at(session).all(|old| old.feed != key);
+        self.replaced_at(session).next().filter(|_| is_renamed).map(|old| old.feed)
     }
 
     /// Returns the [`Feed::former_names`] of the subscription `key`, which now uses `session`.
     fn former_names(&self, key: FeedId, session: Option<&BrokerSession>) -> Vec<u64> {
         let is_same =
             |old: &&ReplacedSession| old.feed == key && session.is_some_and(|new| old.session.has_same_name(new));
-        self.replaced.iter().find(is_same).map(|old| old.names.clone()).unwrap_or_default()
+        self.replaced.iter().flatten().find(is_same).map(|old| old.names.clone()).unwrap_or_default()
     }
 
     fn sessions(&self) -> Vec<u64> {
@@ -363,8 +389,7 @@ impl SubscriptionManager {
         } else {
             let before = self.tenant(id);
             let earlier = self.things.remove(&id).filter(is_same_thing);
-            let tasks = earlier.iter().flat_map(|earlier| &earlier.tasks);
-            let replaced = tasks.filter_map(RunningFeed::replaced).collect();
+            let replaced = earlier.as_ref().map(|it| it.tasks.iter().filter_map(RunningFeed::replaced).collect());
             let drains = earlier.map(|earlier| self.drain(earlier, &registered.description)).unwrap_or_default();
             self.last_version = self.last_version.saturating_add(1);
             self.things.insert(
@@ -394,10 +419,13 @@ impl SubscriptionManager {
     fn drain(&self, earlier: SubscribedThing, description: &str) -> Vec<Drain> {
         let SubscribedThing { registered, principal, tasks, mut drains, .. } = earlier;
         drains.retain(Drain::is_running);
+        drains.iter().for_each(Drain::end_overlap);
         let Ok(old) = Thing::parse(registered.description.as_bytes()) else { return drains };
         let Ok(new) = Thing::parse(description.as_bytes()) else { return drains };
         let new = new.with_origin(DescriptionOrigin::Owner(principal));
         let subscribable = new.subscribable();
+        let mut added = subscribable.clone();
+        added.retain(|next| !tasks.iter().any(|it| it.operation == next.0 && *it.feed.affordance == next.1));
         for running in tasks {
             running.task.abort();
             let Some(session) = running.session.clone() else { continue };
@@ -414,7 +442,15 @@ impl SubscriptionManager {
             if is_continued {
                 continue;
             }
-            let is_in_doubt = next.is_some_and(|next| session.is_continued_by(&next));
+
+            let renamed = added.iter().find(|next| session_of(next).is_some_and(|next| session.is_same(&next)));
+            let start = if next.is_some_and(|next| session.is_continued_by(&next)) {
+                Start::IfElsewhere
+            } else if let Some((operation, affordance)) = renamed {
+                Start::After(feed_key(feed_name(gateway, *operation, affordance)))
+            } else {
+                Start::Now
+            };
             let task = SubscriptionTask {
                 feed: feed.clone(),
                 thing: old.clone().with_origin(DescriptionOrigin::Owner(principal)),
@@ -426,7 +462,7 @@ impl SubscriptionManager {
                 delay: RESUBSCRIBE_DELAY,
                 predecessors: Predecessors::among(&drains, feed.key, None),
             };
-            drains.push(Drain::start(task, session, is_in_doubt));
+            drains.push(Drain::start(task, session, start));
         }
         drains
     }
@@ -469,7 +505,7 @@ impl SubscriptionManager {
             let generation = subscribed.registered.generation;
             let salt = private.map(|private| format!(" {}", private.salt)).unwrap_or_default();
             let gateway = format!("{} {id} {generation} {tenant}{salt}", self.session_account());
-            let name = keccak256(format!("{gateway} {} {affordance}", operation.name()));
+            let name = feed_name(&gateway, operation, &affordance);
             let mapping = thing.mapping(operation, &affordance).unwrap_or_default();
             let sessions = assignments::sessions(name, &thing, operation, &affordance);
             let assigned = thing
@@ -477,10 +513,12 @@ impl SubscriptionManager {
                 .with_origin(DescriptionOrigin::Owner(subscribed.principal))
                 .with_assignment(Assignment { thing: id, gateway: self.webhook_account(&subscribed.registered) });
             let session = self.bindings.session(&assigned, operation, &affordance);
-            let key = FeedId(name.first_chunk().copied().unwrap_or_default());
+            let key = feed_key(name);
             let feed = Arc::new(Feed {
                 key,
                 former_names: subscribed.former_names(key, session.as_ref()),
+                former_key: session.as_ref().and_then(|session| subscribed.former_key(key, session)),
+                is_unchecked: session.as_ref().is_some_and(|session| subscribed.may_find_stale(key, session)).into(),
                 has_connected: AtomicBool::new(false),
                 has_unsaved_end: sessions.iter().any(|session| self.assignments.ended.contains(session)),
                 sessions,
@@ -766,6 +804,15 @@ impl SubscriptionManager {
     pub(crate) async fn save_assignments(&mut self) -> Result<(), JournalError> {
         self.assignments.save(&self.things, &self.destinations.journal, self.own).await
     }
+}
+
+/// Returns the name of a subscription. `gateway` is that of a [`RunningFeed`].
+fn feed_name(gateway: &str, operation: Operation, affordance: &str) -> B256 {
+    keccak256(format!("{gateway} {} {affordance}", operation.name()))
+}
+
+fn feed_key(name: B256) -> FeedId {
+    FeedId(name.first_chunk().copied().unwrap_or_default())
 }
 
 /// Looks up a thing with retries and sends the result to the service.

@@ -2,8 +2,11 @@
 use super::{
     Feed,
     assignments::{load_devices, load_mapping, store_devices},
-    drain::Predecessors,
+    brokers::locate_rivals,
+    client_ids::{load_prefix, prefix_key, store_prefix, with_stored_prefix},
+    drain::{Drain, Predecessors, Start},
     sparkplug::{note_device, recall_devices},
+    stale::discard_unknown_session,
 };
 use crate::{
     chain::Chain,
@@ -32,7 +35,7 @@ const CONNECT_TICK: Duration = Duration::from_millis(25);
 const DEVICES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of failed connections after which a session is not drained. Its successor's messages wait meanwhile.
-const DRAIN_FAILURES_MAX: usize = 3;
+pub(super) const DRAIN_FAILURES_MAX: usize = 3;
 const UNDRAINED: &str =
     "the previous topic or queue could not be read, so any messages that wait there are not published";
 
@@ -101,16 +104,29 @@ impl SubscriptionTask {
     pub(super) async fn run(mut self) {
         let mut in_progress = self.in_progress.take();
         let mut predecessors = std::mem::take(&mut self.predecessors);
-        if predecessors.has_same_session {
-            predecessors.wait().await;
-        }
-
         let Self { bindings, thing, operation, feed, gateway, .. } = &self;
         let mut throttle = LogThrottle::default();
+
+        // A subscription that the policy does not allow fails below.
+        if bindings.check(thing, *operation, &feed.affordance).await.is_ok() {
+            let mut backoff = RECONNECT_BACKOFF;
+            while let Err(failure) = Box::pin(self.prepare(&mut predecessors)).await {
+                feed.state.set(SourceState::Failing);
+                self.warn(&failure, &mut throttle);
+                in_progress = None;
+                tokio::time::sleep(if failure.transient { backoff.fail() } else { self.delay }).await;
+            }
+        }
+
         let mut intake = Intake::open(feed.clone(), self.to.clone()).await;
+        let _drain = Box::pin(self.leave_former_client_id(&mut predecessors, intake.resumption().is_stale)).await;
         let mut devices = load_devices(feed, &self.to.journal).await.unwrap_or_default();
+        let mut inherited = feed.inherited_position(&self.to.journal).await;
         loop {
-            let resumption = Resumption { known_devices: devices.iter().cloned().collect(), ..intake.resumption() };
+            let mut resumption = Resumption { known_devices: devices.iter().cloned().collect(), ..intake.resumption() };
+            resumption.position = resumption.position.or(inherited.take());
+            // A session with a new name is not a lost one.
+            resumption.known_endpoint.take_if(|_| predecessors.has_overlap);
             let resumed = bindings.resume(thing, *operation, &feed.affordance, gateway, resumption);
             let messages = match resumed.await {
                 Ok(messages) => messages,
@@ -120,7 +136,7 @@ impl SubscriptionTask {
                     return self.warn(&failure, &mut throttle);
                 }
             };
-            if !predecessors.are_in_doubt() {
+            if !predecessors.await_connection() {
                 Box::pin(self.follow(&mut predecessors, &messages, &mut intake)).await;
             }
             self.forward(messages, &mut predecessors, &mut throttle, &mut intake, &mut devices, in_progress.take())
@@ -130,9 +146,52 @@ impl SubscriptionTask {
         }
     }
 
-    /// Waits until the predecessors have ended. If any is in doubt, `messages` must have reached its broker.
+    /// Takes the steps that have to precede the first connection.
+    async fn prepare(&self, predecessors: &mut Predecessors) -> Result<(), Failure> {
+        locate_rivals(self, predecessors).await?;
+        if predecessors.has_same_session {
+            predecessors.decide(false);
+            predecessors.wait().await;
+        }
+        discard_unknown_session(self, predecessors.may_be_continued()).await
+    }
+
+    /// Records the prefix of the session's client ID. If the operator has changed that prefix, this instead returns
+    /// the drain of the former session, unless its backlog `is_stale`.
+    async fn leave_former_client_id(&self, predecessors: &mut Predecessors, is_stale: bool) -> Option<Drain> {
+        let session = self.bindings.session(&self.thing, self.operation, &self.feed.affordance)?;
+        let current = self.bindings.client_id_prefix(&session)?;
+        let key = prefix_key(&self.feed);
+        let stored = load_prefix(key, &self.to.journal).await;
+        if stored.as_ref() == Some(&current) {
+            return None;
+        }
+        if stored.is_none() || is_stale {
+            store_prefix(key, current, &self.to.journal).await;
+            return None;
+        }
+
+        let task = Self {
+            feed: self.feed.clone(),
+            thing: self.thing.clone(),
+            operation: self.operation,
+            gateway: self.gateway.clone(),
+            in_progress: None,
+            bindings: self.bindings.clone(),
+            to: self.to.clone(),
+            delay: self.delay,
+            predecessors: Predecessors::default(),
+        };
+        let drain = Drain::start(task, session, Start::After(self.feed.key));
+        predecessors.add_overlap(&drain);
+        Some(drain)
+    }
+
+    /// Waits until the predecessors have ended. If any awaits a connection, `messages` must have reached its broker.
     async fn follow(&self, predecessors: &mut Predecessors, messages: &Subscription, intake: &mut Intake) {
-        predecessors.decide(&self.feed, &self.to.journal, messages.has_started_anew()).await;
+        if !predecessors.decide(messages.has_started_anew()) {
+            self.report_undrained(intake);
+        }
         let has_waited = tokio::select! {
             biased;
             has_waited = predecessors.wait() => has_waited,
@@ -142,12 +201,36 @@ impl SubscriptionTask {
         if has_waited {
             *intake = Box::pin(Intake::open(self.feed.clone(), self.to.clone())).await;
         }
+        if std::mem::take(&mut predecessors.has_overlap) {
+            intake.on_overlap_ended();
+        }
+    }
+
+    fn report_undrained(&self, intake: &Intake) {
+        // Only a source that has delivered a message is likely to have more.
+        if intake.known_endpoint().is_some() {
+            count_messages("loss-warning", 1);
+            self.to.status.reject(self.feed.source, UNDRAINED);
+        }
     }
 
     /// Forwards what the broker has queued for a subscription that has been replaced, and ends its session.
     pub(super) async fn drain(mut self) {
         self.predecessors.wait().await;
-        let Self { bindings, thing, operation, feed, gateway, to, .. } = &self;
+        let journal = &self.to.journal;
+        let key = prefix_key(&self.feed);
+        let thing = with_stored_prefix(self.thing.clone(), key, journal).await;
+        Box::pin(self.forward_backlog(&thing)).await;
+
+        // Any further session of this subscription has the current prefix.
+        let session = self.bindings.session(&self.thing, self.operation, &self.feed.affordance);
+        if let Some(prefix) = session.and_then(|session| self.bindings.client_id_prefix(&session)) {
+            store_prefix(key, prefix, journal).await;
+        }
+    }
+
+    async fn forward_backlog(&self, thing: &Thing) {
+        let Self { bindings, operation, feed, gateway, to, .. } = self;
         // The journal keeps the mapping until this has ended, so no node is needed.
         load_mapping(feed, &to.journal, &watch::channel(None).1).await;
         let mut intake = Intake::open(feed.clone(), to.clone()).await;
@@ -166,12 +249,7 @@ impl SubscriptionTask {
                 Err(failure) => {
                     failures += 1;
                     if failures == DRAIN_FAILURES_MAX || !failure.transient {
-                        // Only a source that has delivered a message is likely to have more.
-                        if intake.known_endpoint().is_some() {
-                            count_messages("loss-warning", 1);
-                            to.status.reject(feed.source, UNDRAINED);
-                        }
-                        return;
+                        return self.report_undrained(&intake);
                     }
                 }
             }
@@ -223,7 +301,7 @@ impl SubscriptionTask {
             let next = match tokio::time::timeout(tick, messages.next()).await {
                 Ok(Some(next)) => next,
                 Ok(None) => return,
-                Err(_) if messages.is_connected() && predecessors.are_in_doubt() => continue,
+                Err(_) if messages.is_connected() && predecessors.await_connection() => continue,
                 Err(_) if messages.is_connected() => {
                     intake.on_idle().await;
                     continue;
@@ -240,7 +318,7 @@ impl SubscriptionTask {
             match next {
                 Ok(message) => {
                     // A backlog arrives before the broker has confirmed the subscription.
-                    if predecessors.are_in_doubt() {
+                    if predecessors.await_connection() {
                         Box::pin(self.follow(predecessors, &messages, intake)).await;
                     }
                     self.clear_error(throttle);

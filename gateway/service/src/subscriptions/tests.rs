@@ -3,8 +3,8 @@ use crate::{
     GatewayConfig, GatewaySetup,
     limits::{REPEAT_LOG_INTERVAL, SUBSCRIPTIONS_MAX},
 };
-use pervade_bindings::{BindingsConfig, Resolve};
-use pervade_journal::Journal;
+use pervade_bindings::{BindingsConfig, Resolve, StreamPosition};
+use pervade_journal::{Append, FeedState, FeedUpdate, Journal};
 use std::{net::IpAddr, pin::Pin, time::Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -262,4 +262,28 @@ async fn new_key_collects_for_the_things_that_still_name_the_old_one() {
     let version = manager.last_version;
     manager.set(DOORS[0], Some(door(&manager, new_key)));
     assert!(manager.is_current_version(version), "the replacement interrupted the subscription");
+}
+
+#[tokio::test]
+async fn renamed_event_continues_at_the_offset_of_its_stream() {
+    let (mut manager, _lookups) = subscriptions();
+    let mut assign = |event: &str, queue: &str| {
+        let description =
+            format!(r#"{{"events": {{"{event}": {{"forms": [{{"href": "amqp://broker.test/v/{queue}"}}]}}}}}}"#);
+        let mut thing = door(&manager, OLD_KEY);
+        thing.registered.description = description;
+        manager.set(DOORS[0], Some(thing));
+        manager.things[&DOORS[0]].tasks[0].feed.clone()
+    };
+    let first = assign("first", "log");
+    let renamed = assign("renamed", "log");
+    let control = assign("third", "other");
+
+    let state = FeedState { offset: Some(41), ..FeedState::default() };
+    let feed = Some(FeedUpdate { id: first.key, state, receipt: None, latest: None, counter: None });
+    let journal = &manager.destinations.journal;
+    journal.append(Tenant::Anyone, Append { parts: Vec::new(), entry: None, feed, on_synced: Box::new(|| ()) }).await;
+    journal.flush().await;
+    assert_eq!(renamed.inherited_position(journal).await, Some(StreamPosition::Inherited(41)));
+    assert_eq!(control.former_key, None);
 }

@@ -3,7 +3,7 @@ use alloy_primitives::{B256, U64, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{DeviceMessage, SigningDomain, digest};
-use pervade_tests::gateway::{BrokerProtocol, CliTestbed, gateway_key, printed_id, wait_until};
+use pervade_tests::gateway::{BrokerProtocol, CliTestbed, GatewayProcess, allow, gateway_key, printed_id, wait_until};
 use serde_json::{Value, json};
 use std::{fs, time::UNIX_EPOCH};
 
@@ -259,6 +259,57 @@ async fn long_commands_refuse_an_empty_range_of_time() -> eyre::Result<()> {
     let shortest = testbed.command("readings export - --from 1700000000000 --to 1700000000001")?.output()?;
     assert!(shortest.status.success());
     assert!(String::from_utf8(shortest.stderr)?.contains("no matching readings"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_stream_that_returns_to_a_gateway_that_was_down_gets_no_erased_reading() -> eyre::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port()) + "[batch]\ndelay_ms = 200\n";
+    let rpc = testbed.node.rpc.url();
+    let mut first = GatewayProcess::start(&dir.path().join("first"), 0, rpc, &config).await?;
+    let second = GatewayProcess::start(&dir.path().join("second"), 1, rpc, &config).await?;
+    let assign = |gateway: u32| {
+        testbed.run(&format!(
+            "fleet add urn:x:{{{{N}}}} --private --mqtt BROKER/x/{{{{N}}}} --no-check --no-handover --gateway {} \
+             --mapping models/climate/json-sensor.mapping.json",
+            gateway_key(gateway).address()
+        ))
+    };
+    let is_subscribed = async |gateway: &GatewayProcess| -> eyre::Result<bool> {
+        let status = gateway.status().await?;
+        Ok(status["head"] != 0 && status["lookups"] == 0 && status["sources"][0]["state"] == "connected")
+    };
+    let fleet = printed_id(&assign(0)?, "fleet")?;
+    wait_until("the first gateway", async || is_subscribed(&first).await).await?;
+    let tag: B256 =
+        serde_json::from_value(testbed.node.rpc.call("pervade_getPrivateTag", json!([fleet, "urn:x:a"])).await?)?;
+    let publish =
+        async |temperature: u8| testbed.publish("x/a", json!({ "temperature": temperature }).to_string()).await;
+    let has = async |value: f64| -> eyre::Result<bool> {
+        Ok(readings(&testbed, tag).await.is_ok_and(|all| all.contains(&Some(value))))
+    };
+
+    // The control: a gateway that was only down gets what has waited for it.
+    first.kill()?;
+    publish(1).await?;
+    first.restart().await?;
+    wait_until("the waiting reading", async || has(1.0).await).await?;
+
+    first.kill()?;
+    assign(1)?;
+    wait_until("the second gateway", async || is_subscribed(&second).await).await?;
+    publish(2).await?;
+    wait_until("the reading to erase", async || has(2.0).await).await?;
+    testbed.run(&format!("private erase {fleet} --yes"))?;
+
+    assign(0)?;
+    first.restart().await?;
+    wait_until("the return", async || is_subscribed(&first).await).await?;
+    publish(3).await?;
+    wait_until("the new reading", async || has(3.0).await).await?;
+    assert_eq!(readings(&testbed, tag).await?, [Some(3.0)]);
     Ok(())
 }
 

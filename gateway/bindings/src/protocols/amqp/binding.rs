@@ -2,8 +2,8 @@
 //!
 //! The path of a target is `/vhost/queue` or `/vhost/exchange/routing-key`, and the default virtual host is `%2F`.
 use super::{
-    AmqpConnection, AmqpDestination, MemoryMeter, NOT_FOUND, consumer::run_subscription, drain::drain, failure,
-    perform, reply_code, short_string,
+    AmqpConnection, AmqpDestination, MemoryMeter, NOT_FOUND, consumer::run_subscription, declare, drain::drain,
+    failure, perform, reply_code, short_string,
 };
 use crate::{
     binding::{Binding, Call},
@@ -21,7 +21,7 @@ use crate::{
 use async_trait::async_trait;
 use lapin::{
     ExchangeKind,
-    options::{ExchangeDeclareOptions, QueueDeclareOptions},
+    options::{ExchangeDeclareOptions, QueueDeclareOptions, QueueDeleteOptions},
     types::FieldTable,
 };
 use std::convert::Infallible;
@@ -32,6 +32,12 @@ use url::Url;
 fn is_gateway_queue(name: &str) -> bool {
     let digits = name.strip_suffix(".acks").or(name.strip_suffix(".binding")).unwrap_or(name).strip_prefix("pv");
     digits.is_some_and(|digits| digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// Opens a connection that consumes nothing.
+async fn connect(call: Call<'_>, destination: &AmqpDestination) -> Result<AmqpConnection, Failure> {
+    let meter = MemoryMeter::new(limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_MAX);
+    AmqpConnection::open(call.context, call.admitted, call.exchange, destination, meter).await
 }
 
 pub(crate) static PROFILE: Profile = Profile {
@@ -115,6 +121,18 @@ impl Binding for AmqpBinding {
         }
     }
 
+    async fn open_empty_session(&self, call: Call<'_>, session: &str) -> Result<bool, Failure> {
+        let client = connect(call, &AmqpDestination::from_target(call.admitted)?).await?;
+        let (_, has_existed) = declare(&client, client.channel().await?, session).await?;
+        Ok(has_existed)
+    }
+
+    async fn delete_session(&self, call: Call<'_>, session: &str) -> Result<(), Failure> {
+        let client = connect(call, &AmqpDestination::from_target(call.admitted)?).await?;
+        let channel = client.channel().await?;
+        channel.queue_delete(short_string(session)?, QueueDeleteOptions::default()).await.map(drop).map_err(failure)
+    }
+
     async fn drain(&self, call: Call<'_>, session: &str, sink: &mut SubscriptionSink) -> Result<(), Failure> {
         drain(call, session, sink).await
     }
@@ -122,8 +140,7 @@ impl Binding for AmqpBinding {
     /// Logs in, and looks up the queue or exchange without declaring it.
     async fn probe(&self, call: Call<'_>) -> Result<Vec<String>, Failure> {
         let destination = AmqpDestination::from_target(call.admitted)?;
-        let meter = MemoryMeter::new(limits::RESPONSE_BYTES_MAX, limits::RESPONSE_BYTES_MAX);
-        let client = AmqpConnection::open(call.context, call.admitted, call.exchange, &destination, meter).await?;
+        let client = connect(call, &destination).await?;
         let channel = client.channel().await?;
         let Some(queue) = &destination.queue else {
             let options = ExchangeDeclareOptions { passive: true, ..Default::default() };

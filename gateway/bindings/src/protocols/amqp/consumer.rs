@@ -239,7 +239,7 @@ pub(super) async fn consume(
         let mut arguments = FieldTable::default();
         if let Some(position) = position {
             let start = match position {
-                StreamPosition::After { offset, .. } => {
+                StreamPosition::After { offset, .. } | StreamPosition::Inherited(offset) => {
                     AMQPValue::LongLongInt(i64::try_from(offset.saturating_add(1)).unwrap_or(i64::MAX))
                 }
                 StreamPosition::Since(unix_ms) => AMQPValue::Timestamp(unix_ms / 1_000),

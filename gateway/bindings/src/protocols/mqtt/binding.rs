@@ -1,6 +1,6 @@
 //! The registration of the MQTT binding, its forms and its connection check. The path of a target is the topic.
 use super::{
-    broker::{Broker, BrokerSections},
+    broker::{Broker, BrokerSections, client_id_prefix},
     packets::Incoming,
     perform,
     route::Route,
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     binding::{Binding, Call},
-    config::Settings,
+    config::{BindingsConfig, Settings},
     error::{ConfigError, Failure},
     exchange::BindingResponse,
     filter::{NameRules, TopicFilter},
@@ -96,6 +96,21 @@ impl Binding for MqttBinding {
     fn session_kind(&self, target: &Target) -> Option<SessionKind> {
         let filter = TopicFilter::parse(&target.names().ok()?.join("/")).ok()?;
         Some(if filter.is_one_topic() { SessionKind::Topic } else { SessionKind::Filter })
+    }
+
+    fn client_id_prefix(&self, config: &BindingsConfig, target: &Target) -> Option<String> {
+        Some(client_id_prefix(config, target).to_owned())
+    }
+
+    async fn open_empty_session(&self, call: Call<'_>, session: &str) -> Result<bool, Failure> {
+        let connection = Broker::of(call).open(Some(session), 0).await?;
+        let has_existed = connection.terms().is_session_present;
+        connection.close().await;
+        Ok(has_existed)
+    }
+
+    async fn delete_session(&self, call: Call<'_>, session: &str) -> Result<(), Failure> {
+        Broker::of(call).delete_session(session).await
     }
 
     async fn drain(&self, call: Call<'_>, session: &str, sink: &mut SubscriptionSink) -> Result<(), Failure> {

@@ -7,10 +7,10 @@ use super::{
 };
 use crate::{
     binding::Call,
-    config::{host, invalid_field, section},
+    config::{BindingsConfig, host, invalid_field, section},
     error::{ConfigError, Failure},
     limits,
-    target::TargetHost,
+    target::{Target, TargetHost},
     transport,
 };
 use parking_lot::Mutex;
@@ -97,6 +97,19 @@ impl BrokerSections {
     }
 }
 
+/// Returns the first section that covers a target.
+fn settings_for<'a>(config: &'a BindingsConfig, target: &Target) -> Option<&'a BrokerSettings> {
+    let mut sections = config.settings::<BrokerSections>()?.0.iter();
+    let found =
+        sections.find(|(host, settings)| *host == target.host && settings.port.is_none_or(|port| port == target.port));
+    found.map(|(_, settings)| settings)
+}
+
+/// Returns the text that starts each client ID at a target.
+pub(super) fn client_id_prefix<'a>(config: &'a BindingsConfig, target: &Target) -> &'a str {
+    settings_for(config, target).map_or("", |settings| &settings.client_id_prefix)
+}
+
 /// The state and the limits that a broker announces in its CONNACK packet. MQTT 3.1.1 has only the first field.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct BrokerTerms {
@@ -156,13 +169,7 @@ pub(super) struct Broker<'a> {
 
 impl<'a> Broker<'a> {
     pub(super) fn of(call: Call<'a>) -> Self {
-        let target = call.admitted.target();
-        let sections = call.context.policy.config().settings::<BrokerSections>();
-        let found = sections
-            .into_iter()
-            .flat_map(|sections| &sections.0)
-            .find(|(host, settings)| *host == target.host && settings.port.is_none_or(|port| port == target.port));
-        Self { call, settings: found.map(|(_, settings)| settings) }
+        Self { call, settings: settings_for(call.context.policy.config(), call.admitted.target()) }
     }
 
     fn session_seconds(&self) -> u32 {
@@ -259,7 +266,8 @@ impl<'a> Broker<'a> {
         let policy = &self.call.context.policy;
         let target = self.call.admitted.target();
         let name = name.map_or_else(|| format!("pv{:020x}", rand::rng().random::<u64>()), str::to_owned);
-        let prefix = self.settings.map_or("", |settings| &settings.client_id_prefix);
+        let earlier_prefix = self.call.context.client_id_prefix.as_deref();
+        let prefix = earlier_prefix.unwrap_or_else(|| client_id_prefix(policy.config(), target));
         // The name belongs to the certificate, so it is sent only for the tenants that may use the certificate.
         let user = self.settings.and_then(|settings| settings.certificate_user.clone());
         let user = user.filter(|_| target.scheme.has_tls() && policy.has_certificate(target));

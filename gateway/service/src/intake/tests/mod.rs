@@ -50,6 +50,22 @@ async fn dates_messages_by_arrival_and_in_order_across_restarts() {
 }
 
 #[tokio::test]
+async fn marks_only_what_was_received_while_a_predecessor_overlapped() {
+    let journal = Journal::in_memory();
+    let mut window = AckWindow::new();
+    let mut intake = intake(&journal).await;
+    let during = window.put("a".into(), None);
+    intake.on_overlap_ended();
+    intake.receive(during).await;
+    let received_at = Instant::now() + Duration::from_millis(1);
+    intake.receive(InboundMessage { received_at, ..window.put("b".into(), None) }).await;
+    for _ in 0..2 {
+        assert!(window.settled().await.accepted);
+    }
+    assert_eq!(payloads(&journal).await, "a? b");
+}
+
+#[tokio::test]
 async fn drops_the_retries_of_keyed_messages_across_restarts() {
     let journal = Journal::in_memory();
     let mut window = AckWindow::new();

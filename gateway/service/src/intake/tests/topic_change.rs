@@ -29,6 +29,11 @@ struct Site {
     broker: Mosquitto,
     journal: Journal,
     is_private: bool,
+    /// What the next assignment of a private stream says of its past.
+    has_joined: bool,
+    has_erasures: bool,
+    /// The `client_id_prefix` at the next start of the gateway.
+    prefix: &'static str,
     /// The name of the thing's event in the next assignment.
     event: &'static str,
     /// The ports of further brokers that the gateway may use.
@@ -51,6 +56,9 @@ impl Site {
             broker: start_broker(),
             journal: Journal::in_memory(),
             is_private,
+            has_joined: false,
+            has_erasures: false,
+            prefix: "",
             event: "e",
             other_ports: Vec::new(),
             gateway: None,
@@ -66,11 +74,23 @@ impl Site {
         manager.save_assignments().await.unwrap();
     }
 
+    /// Gives the thing a topic at the broker on `port`, and waits for the end of the change without saving it.
+    async fn move_to(&mut self, port: u16, topic: &str) {
+        let status = self.begin_change(port, Some(topic)).await.destinations.status.clone();
+        let is_connected =
+            async || matches!(&status.get().sources[..], [source] if source.state == SourceState::Connected);
+        eventually("a connection", is_connected).await;
+    }
+
     /// Tells the gateway of a topic at the broker on `port`, and starts the gateway if it is down.
     async fn begin_change(&mut self, port: u16, topic: Option<&str>) -> &mut SubscriptionManager {
         let url = format!("mqtt://127.0.0.1:{port}");
         if self.gateway.is_none() {
-            let mut config = GatewayConfig::default();
+            let directory = tempfile::tempdir().unwrap();
+            let file = directory.path().join("gateway.toml");
+            let section = format!("[[broker]]\nhost = '127.0.0.1'\nclient_id_prefix = '{}'\n", self.prefix);
+            std::fs::write(&file, section).unwrap();
+            let mut config = GatewayConfig::read(&file).unwrap();
             for allowed in self.other_ports.iter().chain([&self.broker.port]) {
                 config.bindings.allow_url(&format!("mqtt://127.0.0.1:{allowed}"), &[Tenant::Anyone]).unwrap();
             }
@@ -95,7 +115,10 @@ impl Site {
         });
         match thing {
             Some(thing) if self.is_private => {
-                manager.set_private(THING, thing, Arc::new(PrivateFeed::new(OWN, &[OWN], B256::ZERO, false)));
+                let mut feed = PrivateFeed::new(OWN, &[OWN], B256::ZERO, false);
+                feed.has_joined = self.has_joined;
+                feed.has_erasures = self.has_erasures;
+                manager.set_private(THING, thing, Arc::new(feed));
             }
             thing => manager.set(THING, thing),
         }
@@ -243,13 +266,15 @@ async fn long_return_to_an_earlier_name_of_the_broker_keeps_what_waits_there() {
         let mut site = Site { other_ports: vec![port], ..Site::new(true) };
         if interim == "alias" {
             forward(listener, site.broker.port);
+        } else {
+            tokio::spawn(async move { while listener.accept().await.is_ok() {} });
         }
         site.assign(Some("old/1")).await;
         site.payloads_until("old/1", "a").await;
 
         let manager = site.begin_change(port, Some("old/1")).await;
         manager.save_assignments().await.unwrap();
-        // Nothing answers at the mistyped port, and its owner corrects it while the gateway runs.
+        // No broker answers at the mistyped port, and its owner corrects it while the gateway runs.
         if interim != "typo" {
             let status = manager.destinations.status.clone();
             let is_connected =
@@ -289,10 +314,7 @@ async fn long_messages_that_wait_at_the_old_broker_are_published_first() {
             let has_failed = async || status.get().sources.iter().any(|source| source.state == SourceState::Failing);
             eventually("the report of the typo", has_failed).await;
         }
-        let status = site.begin_change(port, Some(topic)).await.destinations.status.clone();
-        let is_connected =
-            async || matches!(&status.get().sources[..], [source] if source.state == SourceState::Connected);
-        eventually("a connection", is_connected).await;
+        site.move_to(port, topic).await;
         if !is_alias {
             assert!(!site.publish("old/1", "late"), "the old broker still has a session");
             site.broker = other;
@@ -302,49 +324,100 @@ async fn long_messages_that_wait_at_the_old_broker_are_published_first() {
 }
 
 #[tokio::test]
-async fn long_restart_during_a_move_leaves_nothing_at_the_old_broker() {
-    // The control has lost what the journal knows of the brokers.
-    for (remembers, expected) in [(true, &["a", "b", "c"][..]), (false, &["c"])] {
+async fn long_crash_after_the_first_connection_of_a_move_leaves_nothing_at_the_old_broker() {
+    // The control is another name of the same broker. It has a session at the restart too, which must stay.
+    for (is_private, is_alias) in [(false, false), (true, false), (true, true)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let old_port = listener.local_addr().unwrap().port();
-        let new = start_broker();
-        let mut site = Site { other_ports: vec![old_port, new.port], ..Site::new(false) };
-        let (gate, is_open) = tokio::sync::watch::channel(true);
-        let broker_port = site.broker.port;
-        // While the gate is closed, the old broker's address accepts connections and never answers them.
-        tokio::spawn(async move {
-            let mut unanswered = Vec::new();
-            while let Ok((mut client, _)) = listener.accept().await {
-                if *is_open.borrow() {
-                    let mut broker = TcpStream::connect(("127.0.0.1", broker_port)).await.unwrap();
-                    tokio::spawn(async move { copy_bidirectional(&mut client, &mut broker).await });
-                } else {
-                    unanswered.push(client);
-                }
-            }
-        });
-        let status = site.begin_change(old_port, Some("door")).await.destinations.status.clone();
-        let is_connected = |status: &StatusBoard| matches!(&status.get().sources[..], [source] if source.state == SourceState::Connected);
-        eventually("the first connection", async || is_connected(&status)).await;
-        site.gateway.as_mut().unwrap().0.save_assignments().await.unwrap();
+        let other = start_broker();
+        let port = if is_alias { listener.local_addr().unwrap().port() } else { other.port };
+        let mut site = Site { other_ports: vec![port], has_erasures: is_alias, ..Site::new(is_private) };
+        forward(listener, site.broker.port);
+        site.assign(Some("door")).await;
         site.stop_gateway().await;
-        gate.send_replace(false);
+
+        // The gateway connects to the new address, and its journal keeps nothing of that.
+        let journal = std::mem::replace(&mut site.journal, Journal::in_memory());
+        site.move_to(port, "door").await;
+        site.stop_gateway().await;
+        site.journal = journal;
         assert!(site.publish("door", "a") && site.publish("door", "b"));
 
-        site.begin_change(new.port, Some("door")).await.save_assignments().await.unwrap();
-        let table = pervade_journal::Table("brokers");
-        let journal = site.journal.clone();
-        let rows = || journal.transact(move |transaction| transaction.rows(table, &[], None, usize::MAX));
-        eventually("the new broker", async || !rows().await.unwrap().is_empty()).await;
+        site.move_to(port, "door").await;
+        if !is_alias {
+            assert!(!site.publish("door", "late"), "the old broker still has a session");
+            site.broker = other;
+        }
+        assert_eq!(site.payloads_until("door", "c").await, ["a", "b", "c"], "{is_private} {is_alias}");
+    }
+}
+
+#[tokio::test]
+async fn long_private_stream_does_not_return_to_a_session_that_a_new_journal_has_not_seen_it_leave() {
+    // The controls have erased nothing, or have only lost the journal.
+    for (has_joined, has_erasures, interim, is_discarded) in [
+        (true, false, None, true),
+        (false, true, Some("new/+"), true),
+        (false, false, Some("new/+"), false),
+        (false, true, None, false),
+    ] {
+        let mut site = Site::new(true);
+        site.assign(Some("old/+")).await;
         site.stop_gateway().await;
-        for row in rows().await.unwrap().into_iter().filter(|_| !remembers) {
-            journal.transact(move |transaction| transaction.delete(table, &row.key)).await.unwrap();
+        site = Site { journal: Journal::in_memory(), has_joined, has_erasures, ..site };
+        if interim.is_some() {
+            site.assign(interim).await;
+        }
+        assert!(site.publish("old/1", "earlier"));
+        site.assign(Some("old/+")).await;
+        site.payloads_until("old/1", "a").await;
+
+        // The new session survives a restart.
+        site.stop_gateway().await;
+        assert!(site.publish("old/1", "b"));
+        site.assign(Some("old/+")).await;
+        let expected = &["earlier", "a", "b", "c"][usize::from(is_discarded)..];
+        assert_eq!(site.payloads_until("old/1", "c").await, expected, "{has_joined} {has_erasures} {interim:?}");
+    }
+}
+
+#[tokio::test]
+async fn long_messages_that_wait_under_the_old_client_id_are_published_first() {
+    // The control has lost the journal, and with it the old prefix.
+    for (topic, is_private, expected) in
+        [("old/1", false, &["a", "b", "c"][..]), ("old/+", true, &["a", "b", "c"]), ("old/1", false, &["c"])]
+    {
+        let mut site = Site::new(is_private);
+        site.assign(Some(topic)).await;
+        site.payloads_until("old/1", "a").await;
+        site.stop_gateway().await;
+        assert!(site.publish("old/1", "b"));
+        if expected == ["c"] {
+            site.journal = Journal::in_memory();
         }
 
-        gate.send_replace(true);
-        let status = site.begin_change(new.port, Some("door")).await.destinations.status.clone();
-        eventually("the end of the move", async || is_connected(&status)).await;
-        site.broker = new;
-        assert_eq!(site.payloads_until("door", "c").await, expected);
+        site.prefix = "plant-";
+        site.assign(Some(topic)).await;
+        assert_eq!(site.payloads_until("old/1", "c").await, expected, "{topic}");
+        let warnings = site.gateway.as_ref().unwrap().0.destinations.status.get().rejections;
+        assert!(warnings.is_empty(), "{warnings:?}");
     }
+}
+
+#[tokio::test]
+async fn long_renamed_event_on_the_same_topic_keeps_its_messages_in_order() {
+    let mut site = Site::new(false);
+    site.assign(Some("door")).await;
+    site.stop_gateway().await;
+    assert!(site.publish("door", "a"));
+
+    // The drain unsubscribes the old session, so the new one has to be there for a message that arrives meanwhile.
+    site.event = "renamed";
+    site.begin_change(site.broker.port, Some("door")).await;
+    eventually("the drain", async || !site.journal.all().await.is_empty()).await;
+    assert_eq!(site.payloads_until("door", "b").await, ["a", "b"]);
+
+    // The control comes after the overlap, and has no mark.
+    site.move_to(site.broker.port, "door").await;
+    assert_eq!(site.payloads_until("door", "c").await, ["a", "b", "c"]);
+    assert!(!site.journal.all().await.last().unwrap().is_possible_duplicate);
 }
