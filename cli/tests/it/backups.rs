@@ -6,6 +6,8 @@ use crate::{
     process::text,
     recovery::found,
 };
+use alloy_primitives::keccak256;
+use serde_json::{Value, json};
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -78,6 +80,29 @@ async fn long_backup_shows_no_secret_and_restores_the_readings_without_the_nodes
     succeed(dir, "restore encrypted --dir a --yes --backup-key safe/backup-key.txt");
     kept.iter().for_each(|name| fs::rename(dir.join(name), dir.join("a/data").join(name)).unwrap());
     start().wait_until("it has the reading again", has_reading);
+}
+
+#[test]
+fn restore_skips_the_gateways_journal_in_a_backup_of_release_0_4_0() {
+    let root = network();
+    let dir = root.path();
+    // That release has copied a journal among the settings. The controls are a file beside it, and one of its names elsewhere.
+    let journal = ["site/journal.redb", "site/journal.log", "site/FORMAT", "site/dead-letters/1"];
+    let others = ["site/gateway.json", "notes/journal.log"];
+    let manifest_file = dir.join("backup/manifest.json");
+    let mut manifest: Value = serde_json::from_slice(&fs::read(&manifest_file).unwrap()).unwrap();
+    assert_eq!(manifest["format"], 2);
+    for name in journal.iter().chain(&others) {
+        let file = dir.join("backup/node").join(name);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, name).unwrap();
+        manifest["files"][format!("node/{name}")] = json!(keccak256(name));
+    }
+    fs::write(manifest_file, manifest.to_string()).unwrap();
+
+    succeed(dir, "restore backup --dir restored --yes");
+    let is_restored = |name: &str| dir.join("restored").join(name).exists();
+    assert_eq!((journal.map(is_restored), others.map(is_restored)), ([false; 4], [true; 2]));
 }
 
 #[test]
