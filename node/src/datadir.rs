@@ -31,7 +31,7 @@ use crate::{
     stores::{STORES, StoreLocation},
 };
 use alloy_primitives::B256;
-use pervade_agreement_agent::check_notes;
+use pervade_agreement_agent::check_without_chain;
 use pervade_chainspec::{ChainSpec, ChainSpecError, ProtocolVersion, Rules};
 use pervade_consensus::{
     DirectoryStore,
@@ -262,7 +262,7 @@ impl DataDir {
     }
 
     /// Creates the store of agreements, if it is missing, in the newest format that the chain's version allows. It
-    /// would otherwise lack checksums until the second start. Call this before the store is opened.
+    /// would otherwise lack its database until the second start. Call this before the store is opened.
     pub(crate) fn prepare_agreements(&self, spec: &ChainSpec) -> Result<(), NodeError> {
         let directory = self.agreements();
         let format = pervade_agreement_agent::FORMAT;
@@ -542,7 +542,7 @@ impl DataDir {
         if self.node_key().exists() {
             problems.extend(load_or_create_node_key(&self.node_key()).err().map(|error| error.to_string()));
         }
-        problems.extend(check_notes(&self.agreements()).map_err(NodeError::file("read", self.agreements()))?);
+        problems.extend(check_without_chain(&self.agreements()).map_err(NodeError::file("read", self.agreements()))?);
         if self.sinks().exists() {
             let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
             problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);

@@ -139,7 +139,8 @@ impl Node {
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
         let private = PrivateSetup::open(config, &spec, &datadir, &storage, &role)?;
         let lacks_store = private.is_none() && spec.pervade().is_some();
-        let idle_records = lacks_store.then(|| crate::agreements::records_without_agent(&datadir)).transpose()?;
+        let idle_records =
+            lacks_store.then(|| crate::agreements::records_without_agent(&datadir, &storage)).transpose()?;
         let is_networked = matches!(role, Role::Member { .. });
         let network = || -> Result<NetworkConfig, NodeError> {
             Ok(NetworkConfig { members: member_peers(&spec, &storage)?, ..config.network_config(datadir.root())? })

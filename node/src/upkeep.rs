@@ -1,6 +1,6 @@
 //! Work that no client should have to wait for: indexing things and triggers, counting the triggers in trouble, and
-//! checking the files of agreements.
-use pervade_agreement_agent::RecordStore;
+//! checking the records of agreements and erasing from them.
+use pervade_agreement_agent::{RecordEraser, RecordStore};
 use pervade_agreements::Agreements;
 use pervade_history::{HistoryStores, triggers::TriggerCensus};
 use pervade_private_sync::PrivateThreads;
@@ -17,6 +17,7 @@ pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &
     let listed = records.offers().inspect_err(|error| tracing::warn!(%error, "failed to list the files of agreements"));
     let mut unchecked = listed.unwrap_or_default();
     let mut census = TriggerCensus::default();
+    let mut eraser = RecordEraser::default();
 
     while !threads.is_stopping() {
         // A client that asks gets any lasting error.
@@ -31,7 +32,9 @@ pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &
             if let Ok(Err(error)) = catch_unwind(AssertUnwindSafe(|| records.verify(agreements, offer))) {
                 tracing::debug!(%error, "cannot check the files of an agreement");
             }
-        } else {
+        } else if !threads.has_caught_up()
+            || !catch_unwind(AssertUnwindSafe(|| eraser.step(records, agreements))).unwrap_or(false)
+        {
             count_triggers(&mut census, agreements.history());
             threads.wait(async { tokio::time::sleep(PAUSE).await });
         }

@@ -235,7 +235,7 @@ impl Agenda {
         // A node that is catching up may not have reached the block that lists its key.
         let unlisted = self.block_of_lost_member().filter(|_| self.context.private.has_caught_up()).map(|_| {
             "this node has agreements, but its member is expelled or no longer lists it; run `pervade member add-node` \
-             for an unlisted node, or stop it and delete agreements/bookmark.json if it has left for good"
+             for an unlisted node, or stop it and run `pervade datadir repair-agreements` if it has left for good"
                 .to_owned()
         });
         let unrepresented = standing.unrepresented.filter(|_| self.block > FOUNDING_BLOCKS).map(|account| {

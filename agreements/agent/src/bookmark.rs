@@ -2,8 +2,13 @@
 //!
 //! The state shows only the parties of an agreement, and the offer with all roles can be pruned. After a restart or a
 //! restore, this note tells the agreements that are known not to matter from those that are not known yet.
+use crate::{
+    RecordStore,
+    format::BOOKMARK,
+    note::{Note, read_note},
+};
 use alloy_primitives::Address;
-use pervade_formats::checked_json;
+use pervade_records::{Records, Secrecy};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeSet,
@@ -11,8 +16,8 @@ use std::{
     path::Path,
 };
 
-/// The name of the file in the directory of the records.
-pub const BOOKMARK_FILE: &str = "bookmark.json";
+/// The problem and the remedy.
+pub(crate) const DAMAGED_BOOKMARK: &str = "agreements/bookmark.json is damaged; start the node, which replaces it";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -32,17 +37,6 @@ pub(crate) struct Bookmark {
 }
 
 impl Bookmark {
-    /// Reads the note in the directory of the records, if there is one.
-    pub(crate) fn read(directory: &Path) -> io::Result<Option<Self>> {
-        checked_json::read(&directory.join(BOOKMARK_FILE)).map_err(|error| {
-            if error.kind() != ErrorKind::InvalidData {
-                return error;
-            }
-            let reason = format!("{BOOKMARK_FILE} is damaged ({error}); restore it from a backup, or delete it");
-            io::Error::new(ErrorKind::InvalidData, reason)
-        })
-    }
-
     /// Returns whether an agreement may still need work, or `None` if the note was made for other accounts.
     ///
     /// `changed_block` is that of its latest amendment or recorded payment, or zero.
@@ -71,13 +65,41 @@ impl Bookmark {
 /// # Errors
 /// Returns an error if the agent's note cannot be read.
 pub fn needed_block(directory: &Path) -> io::Result<Option<u64>> {
-    Ok(Bookmark::read(directory)?.and_then(|bookmark| bookmark.needed_block))
+    let records = Records::read_only(directory)?;
+    let damaged = |problem: &str| Err(io::Error::new(ErrorKind::InvalidData, problem));
+    match read_note::<Bookmark>(&records, BOOKMARK)? {
+        Note::Intact(bookmark) => Ok(bookmark.needed_block),
+        Note::Damaged => damaged(DAMAGED_BOOKMARK),
+        Note::Absent => records.problems().first().map_or(Ok(None), |problem| damaged(problem)),
+    }
+}
+
+/// Keeps the intact records of a stopped node, and removes its bookmark. The agent then examines all agreements, and
+/// fetches what it lacks.
+///
+/// # Errors
+/// Returns an error if the store cannot be read or written.
+pub fn start_over(directory: &Path) -> io::Result<()> {
+    if directory.exists() {
+        Records::salvage(directory)?;
+    }
+    RecordStore::open(directory.to_owned(), None, None)?.records.remove(BOOKMARK, Secrecy::Public)
+}
+
+/// Notes for a stopped node that an ended agreement needs no more work. Returns whether it was unfinished.
+///
+/// # Errors
+/// Returns an error if the store cannot be read or written.
+pub fn give_up(directory: &Path, id: u64) -> io::Result<bool> {
+    let store = RecordStore::open(directory.to_owned(), None, None)?;
+    let Some(mut bookmark) = read_note::<Bookmark>(&store.records, BOOKMARK)?.intact() else { return Ok(false) };
+    let was_unfinished = bookmark.unfinished.remove(&id);
+    store.set_bookmark(bookmark).map(|()| was_unfinished)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::RecordStore;
     use std::fs;
 
     #[test]
@@ -96,24 +118,33 @@ mod tests {
         };
         RecordStore::open(records.clone(), None, None).unwrap().set_bookmark(note).unwrap();
         let json = r#"{"member":1,"clients":[],"lastId":3,"lastChangeBlock":5,"unfinished":[2],"neededBlock":7}"#;
-        assert_eq!(fs::read_to_string(records.join(BOOKMARK_FILE)).unwrap(), json);
+        assert_eq!(fs::read_to_string(records.join(BOOKMARK)).unwrap(), json);
         assert_eq!(needed_block(&records).unwrap(), Some(7));
 
-        let note = Bookmark::read(&records).unwrap().unwrap();
+        let note: Bookmark = serde_json::from_str(json).unwrap();
         assert_eq!([2, 3, 4].map(|id| note.is_unfinished(id, 5, Some(1), &[])), [Some(true), Some(false), Some(true)]);
         assert_eq!(note.is_unfinished(3, 6, Some(1), &[]), Some(true));
         assert_eq!(
             [note.is_unfinished(3, 0, Some(2), &[]), note.is_unfinished(3, 0, Some(1), &[Address::ZERO])],
             [None; 2]
         );
+
+        let is_unfinished =
+            || RecordStore::open(records.clone(), None, None).unwrap().is_unfinished(2, 5, Some(1), &[]);
+        assert_eq!(is_unfinished(), Some(true));
+        assert_eq!([2, 2].map(|id| give_up(&records, id).unwrap()), [true, false]);
+        assert_eq!(is_unfinished(), Some(false));
+        start_over(&records).unwrap();
+        assert_eq!(is_unfinished(), None);
     }
 
     #[test]
-    fn a_damaged_note_is_named_with_its_remedy() {
+    fn a_damaged_note_is_named_until_a_start_discards_it() {
         let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join(BOOKMARK_FILE), "{").unwrap();
-        let error = needed_block(directory.path()).unwrap_err().to_string();
-        assert!(error.starts_with("bookmark.json is damaged") && error.ends_with("delete it"), "{error}");
+        fs::write(directory.path().join(BOOKMARK), "{").unwrap();
+        assert_eq!(needed_block(directory.path()).unwrap_err().to_string(), DAMAGED_BOOKMARK);
+        RecordStore::open(directory.path().to_owned(), None, None).unwrap();
+        assert_eq!(needed_block(directory.path()).unwrap(), None);
     }
 
     #[test]

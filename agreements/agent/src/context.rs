@@ -271,7 +271,7 @@ impl Context {
     fn page(&self, peer: NodeId, request: &RecordRequest) -> Option<Vec<u8>> {
         let id = request.agreement;
         let length = PAGE_BYTES as u64;
-        let read = |offer, record| self.records.read(offer, record, u64::from(request.page) * length, length).ok();
+        let read = |offer, record| self.records.read(offer, record, u64::from(request.page) * length, length);
         let admit = |accounts: &[Address]| self.nodes_of(accounts).ok().filter(|nodes| nodes.contains(&peer));
         let offer = self.agreements.offer(id).ok()?;
         if let SharedRecord::Evidence { period, item } = request.record {

@@ -1,14 +1,13 @@
 //! Leases, which limit the time for which the node keeps the records of an offer. Records without one stay.
-use crate::verify::names_in;
+use crate::{
+    format::{LEASES, lease_name},
+    note::{Note, read_note},
+};
 use alloy_primitives::B256;
 use pervade_contracts::agreements::Phase;
-use pervade_formats::checked_json;
+use pervade_records::Records;
 use serde::{Deserialize, Serialize};
-use std::{
-    collections::BTreeMap,
-    io::{self, ErrorKind},
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, io};
 
 /// The time for which an arbiter keeps what it has ruled on, so that the parties can fetch the bills.
 pub(crate) const RULING_SECONDS: u64 = 90 * 86_400;
@@ -55,20 +54,14 @@ impl Lease {
     }
 }
 
-/// Lists a directory with one file per lease, which is named after the hash of its offer.
-pub(crate) fn files(directory: &Path) -> io::Result<BTreeMap<B256, PathBuf>> {
-    let with_offer = |name: String| Some((name.parse().ok()?, directory.join(name)));
-    Ok(names_in(directory)?.into_iter().filter_map(with_offer).collect())
-}
-
-/// Reads the leases in a directory.
-pub(crate) fn read_all(directory: &Path) -> io::Result<BTreeMap<B256, Lease>> {
+/// Reads all leases by the hash of their offer. A damaged one is `None`.
+pub(crate) fn read_all(records: &Records) -> io::Result<BTreeMap<B256, Option<Lease>>> {
     let mut leases = BTreeMap::new();
-    for (offer, file) in files(directory)? {
-        match checked_json::read::<Lease>(&file) {
-            // A damaged lease only makes the node keep the records.
-            Err(error) if error.kind() == ErrorKind::InvalidData => {}
-            lease => leases.extend(lease?.map(|lease| (offer, lease))),
+    for offer in records.list(LEASES)?.iter().filter_map(|name| name.parse().ok()) {
+        match read_note(records, &lease_name(offer))? {
+            Note::Intact(lease) => _ = leases.insert(offer, Some(lease)),
+            Note::Damaged => _ = leases.insert(offer, None),
+            Note::Absent => {}
         }
     }
     Ok(leases)

@@ -29,8 +29,10 @@ mod bookmark;
 mod case;
 mod context;
 mod damage;
+mod erasure;
 mod format;
 mod leases;
+mod note;
 mod policy;
 mod problems;
 mod proposals;
@@ -43,13 +45,14 @@ mod turns;
 mod verify;
 mod workers;
 
-pub use bookmark::{BOOKMARK_FILE, needed_block};
+pub use bookmark::{give_up, needed_block, start_over};
+pub use erasure::RecordEraser;
 pub use format::FORMAT;
 pub use pervade_agreements::SharedRecord;
 pub use risks::describe_metrics;
 pub use run::{AgentSettings, AgentSetup, AgreementAgent};
 pub use store::RecordStore;
 pub use transport::RecordRequest;
-pub use verify::check_notes;
+pub use verify::check_without_chain;
 
 type Result<T, E = pervade_agreements::AgreementError> = std::result::Result<T, E>;

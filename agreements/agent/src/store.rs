@@ -1,10 +1,11 @@
-//! Keeps each record of an agreement in a file. Readers check the contents against the hashes on chain.
+//! Keeps the records of agreements and their leases. Readers check the contents against the hashes on chain.
 use crate::{
-    bookmark::{BOOKMARK_FILE, Bookmark},
+    bookmark::Bookmark,
     context::Context,
     damage::{DamagedRecords, RecordKey},
-    format::{CHECKSUMS, FORMAT},
+    format::{BOOKMARK, DATABASE, FORMAT, INVOICE_BLOCKS, lease_name, name_of, secrecy},
     leases::{self, Fate, Lease, Purpose, RULING_SECONDS},
+    note::read_note,
     problems::{LISTED_MAX, Problems},
 };
 use alloy_primitives::{Address, B256, keccak256};
@@ -13,86 +14,116 @@ use pervade_agreements::{Agreement, AgreementHost, AgreementRecord, SharedRecord
 use pervade_billing::Evidence;
 use pervade_contracts::{agreements::Phase, private::day_of};
 use pervade_formats::checked_json;
+use pervade_records::{PACK_FILE, Records, Secrecy};
+use pervade_storage::Storage;
 use serde::Serialize;
 use std::{
     collections::BTreeMap,
-    fs::{self, DirBuilder, File},
-    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-    io::{self, ErrorKind, Read, Seek, SeekFrom},
-    os::unix::fs::DirBuilderExt,
+    io,
     path::{Path, PathBuf},
     sync::{OnceLock, Weak},
     time::Instant,
 };
 
-/// The directory with the leases.
-pub(crate) const LEASES: &str = "leases";
 /// The most bytes of drafts that have not been offered, which is enough for 40,000 shipments.
 const DRAFTS_BYTES_MAX: u64 = 512 << 20;
 /// The disk space of a draft besides its items: a directory, a lease and the rest of a block.
 const DRAFT_OVERHEAD_BYTES: u64 = 12 << 10;
-/// The file with the blocks that the invoices of ended agreements need.
-pub(crate) const INVOICE_BLOCKS: &str = "invoice-blocks";
 /// The number of whole UTC days after an agreement's end for which a party's node keeps its blocks.
 pub(crate) const INVOICE_DAYS: u32 = 30;
 /// The most expired leases that are handled at once.
 const EXPIRED_LEASES_MAX: usize = 256;
-/// The number of locks for writing. A write waits for the disk twice, and those of other agreements rarely wait for it.
-const WRITERS: usize = 32;
 
-/// The directory with the records, which is created with the first one.
+/// For each recent UTC day, the oldest block of the agreements that ended then.
+pub(crate) type InvoiceBlocks = BTreeMap<u32, u64>;
+
+/// The records of a node's agreements.
 pub struct RecordStore {
-    directory: PathBuf,
-    /// The version of the directory's format.
-    version: u32,
+    pub(crate) records: Records,
+    /// Whether the store still has the format that release 0.4.0 reads.
+    pub(crate) has_first_format: bool,
     agent: Option<Address>,
     claims_secret: Option<B256>,
     retained_blocks: Option<u64>,
-    /// Held while `directory` is created, so that no one writes into it before it is durable.
-    creator: Mutex<()>,
-    /// Each directory has one of these locks, because a file can have only one writer at a time.
-    writers: [Mutex<()>; WRITERS],
-    /// A copy of the stored leases. Lock it before `writers`.
+    /// A copy of the stored leases.
     leases: Mutex<BTreeMap<B256, Lease>>,
-    /// For each recent UTC day, the oldest block of the agreements that ended then. Lock it before `writers`.
-    invoice_blocks: Mutex<BTreeMap<u32, u64>>,
-    /// A copy of the stored bookmark. Lock it before `writers`.
+    /// A copy of the stored blocks.
+    invoice_blocks: Mutex<InvoiceBlocks>,
+    /// A copy of the stored bookmark.
     bookmark: Mutex<Option<Bookmark>>,
-    /// The records that have failed a check. Lock it after `writers`.
+    /// The records that have failed a check.
     pub(crate) damaged: Mutex<DamagedRecords>,
     /// What the agent has last reported for clients.
     pub(crate) problems: Mutex<Problems>,
     /// The way to the peers, once the node runs.
     pub(crate) context: OnceLock<Weak<Context>>,
+    /// It is dropped after `records`.
+    _chain: Option<Storage>,
 }
 
 impl RecordStore {
-    /// Opens the directory. `agent` and `retained_blocks` are what [`AgreementHost`] reports of the node.
+    /// Opens the directory for one writer, and repairs what it can. `agent` and `retained_blocks` are what
+    /// [`AgreementHost`] reports of the node.
     pub fn open(directory: PathBuf, agent: Option<Address>, retained_blocks: Option<u64>) -> io::Result<Self> {
-        let version = FORMAT.check(&directory).map_err(io::Error::other)?;
-        let leases = leases::read_all(&directory.join(LEASES))?.into();
-        let invoice_blocks = read_invoice_blocks(&directory)?.unwrap_or_default().into();
-        let bookmark = Mutex::new(Bookmark::read(&directory)?);
-        // A write trusts the directories that exist, although a crash can have come between creating and syncing one.
-        if directory.is_dir() {
-            pervade_host::fs::sync_parent(&directory)?;
-            File::open(&directory)?.sync_all()?;
+        let has_first_format = FORMAT.check(&directory).map_err(io::Error::other)? < DATABASE.version;
+        let records = if has_first_format { Records::in_files(&directory)? } else { Records::open(&directory)? };
+
+        // Without its lease, an offer keeps its records. Without the bookmark, the agent examines all agreements.
+        let discard = |name: &str| {
+            tracing::warn!(file = name, "discarding a damaged file of agreements");
+            records.remove(name, Secrecy::Public)
+        };
+        let mut leases = BTreeMap::new();
+        for (offer, lease) in leases::read_all(&records)? {
+            match lease {
+                Some(lease) => _ = leases.insert(offer, lease),
+                None => discard(&lease_name(offer))?,
+            }
         }
+        let bookmark = read_note::<Bookmark>(&records, BOOKMARK)?;
+        if bookmark.is_damaged() {
+            discard(BOOKMARK)?;
+        }
+
         Ok(Self {
-            directory,
-            version,
+            has_first_format,
             agent,
-            claims_secret: None,
             retained_blocks,
-            creator: Mutex::default(),
-            writers: Default::default(),
-            leases,
-            invoice_blocks,
-            bookmark,
+            leases: Mutex::new(leases),
+            invoice_blocks: Mutex::new(read_note(&records, INVOICE_BLOCKS)?.intact().unwrap_or_default()),
+            bookmark: Mutex::new(bookmark.intact()),
+            ..Self::of(records)
+        })
+    }
+
+    /// Opens the directory only for reading the records of offers. The node may be running.
+    pub fn read_only(directory: &Path) -> io::Result<Self> {
+        FORMAT.check(directory).map_err(io::Error::other)?;
+        Records::read_only(directory).map(Self::of)
+    }
+
+    fn of(records: Records) -> Self {
+        Self {
+            records,
+            has_first_format: false,
+            agent: None,
+            claims_secret: None,
+            retained_blocks: None,
+            leases: Mutex::default(),
+            invoice_blocks: Mutex::default(),
+            bookmark: Mutex::default(),
             damaged: Mutex::default(),
             problems: Mutex::default(),
             context: OnceLock::new(),
-        })
+            _chain: None,
+        }
+    }
+
+    /// Keeps the chain's database open until this store is closed. A node that stops waits only for that database.
+    #[must_use]
+    pub fn closing_before(mut self, chain: &Storage) -> Self {
+        self._chain = Some(chain.clone());
+        self
     }
 
     /// Derives [`AgreementHost::claims_secret`] from the agent's private key, which is not kept.
@@ -108,7 +139,7 @@ impl RecordStore {
     /// # Errors
     /// Returns an error if the list cannot be read or written.
     pub fn repair_invoice_blocks(&self, first_block: u64, time: u64) -> io::Result<()> {
-        if read_invoice_blocks(&self.directory)?.is_none() {
+        if read_note::<InvoiceBlocks>(&self.records, INVOICE_BLOCKS)?.is_damaged() {
             tracing::warn!(
                 file = INVOICE_BLOCKS,
                 days = INVOICE_DAYS,
@@ -119,18 +150,9 @@ impl RecordStore {
         Ok(())
     }
 
-    pub(crate) fn directory(&self) -> &Path {
-        &self.directory
-    }
-
-    fn path(&self, offer: B256, record: AgreementRecord) -> PathBuf {
-        self.directory.join(name_of((offer, record)))
-    }
-
     /// Returns the length of a record, if it is stored and not known to be damaged.
     pub(crate) fn size(&self, offer: B256, record: AgreementRecord) -> Option<u64> {
-        let metadata = fs::metadata(self.path(offer, record)).ok();
-        metadata.filter(|_| !self.is_damaged(offer, record)).map(|metadata| metadata.len())
+        self.records.length(&name_of((offer, record))).ok()?.filter(|_| !self.is_damaged(offer, record))
     }
 
     pub(crate) fn is_damaged(&self, offer: B256, record: AgreementRecord) -> bool {
@@ -140,54 +162,55 @@ impl RecordStore {
     /// Describes the files that are known to be damaged, each with its remedy: those of one agreement, or else all.
     pub fn damage(&self, agreement: Option<u64>) -> Vec<String> {
         let keys = self.damaged.lock().list(agreement);
-        keys.into_iter().filter(|key| self.directory.join(name_of(*key)).exists()).map(describe_damage).collect()
+        let is_removed = |key: RecordKey| matches!(self.records.length(&name_of(key)), Ok(None));
+        keys.into_iter().filter(|key| !is_removed(*key)).map(describe_damage).collect()
     }
 
-    /// Returns up to `length` bytes from `offset` on.
-    pub(crate) fn read(&self, offer: B256, record: AgreementRecord, offset: u64, length: u64) -> io::Result<Vec<u8>> {
-        let mut file = File::open(self.path(offer, record))?;
-        let mut bytes = Vec::new();
-        file.seek(SeekFrom::Start(offset))?;
-        file.take(length).read_to_end(&mut bytes).map(|_| bytes)
+    /// Returns up to `length` bytes from `offset` on, if the record can be read.
+    pub(crate) fn read(&self, offer: B256, record: AgreementRecord, offset: u64, length: u64) -> Option<Vec<u8>> {
+        self.records.read(&name_of((offer, record)), offset, length).ok()?
     }
 
-    /// Returns the files with an offer's items and bills. Its logs are public, and no lease covers them.
-    fn leasable_files(&self, offer: B256) -> io::Result<Vec<PathBuf>> {
-        let logs = self.path(offer, AgreementRecord::Logs);
-        let entries = match fs::read_dir(pervade_host::fs::parent(&logs)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries?,
-        };
-        let mut paths = entries.map(|entry| entry.map(|it| it.path())).collect::<io::Result<Vec<_>>>()?;
+    /// Returns the names of an offer's items and bills. Its logs are public, and no lease covers them.
+    fn leasable_names(&self, offer: B256) -> io::Result<Vec<String>> {
+        let names = self.records.list(&format!("{offer:x}"))?.into_iter();
         // This also leaves out an unfinished copy of the logs.
-        paths.retain(|path| !path.file_name().is_some_and(|name| name.to_string_lossy().contains("logs")));
-        Ok(paths)
+        Ok(names.filter(|name| !name.contains("logs")).map(|name| format!("{offer:x}/{name}")).collect())
     }
 
     /// Removes the records of an offer, except for its logs.
     pub(crate) fn remove(&self, offer: B256) {
-        let directory = self.directory.join(format!("{offer:x}"));
-        let _writer = self.writer_of(&directory).lock();
-        let removed = self.leasable_files(offer).and_then(|paths| paths.iter().try_for_each(fs::remove_file));
-        let removed = removed.and_then(|()| fs::remove_dir(&directory));
-        let is_expected =
-            |error: &io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty);
-        if let Some(error) = removed.err().filter(|error| !is_expected(error)) {
+        if let Err(error) = self.try_remove(offer) {
             tracing::warn!(%offer, %error, "failed to remove the records of an offer");
         }
     }
 
+    fn try_remove(&self, offer: B256) -> io::Result<()> {
+        self.leasable_names(offer)?.iter().try_for_each(|name| self.records.remove(name, Secrecy::Private))?;
+        self.records.remove_directory(&format!("{offer:x}"));
+        Ok(())
+    }
+
+    /// Removes the items and bills of all of an agreement's offers, and their bytes from the database's file.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be written.
+    pub fn delete(&self, agreement: &Agreement) -> io::Result<()> {
+        let versions = agreement.versions.iter().map(|it| it.hash);
+        versions.chain(agreement.pending.iter().map(|it| it.hash)).try_for_each(|offer| self.try_remove(offer))?;
+        self.records.rewrite().map(drop)
+    }
+
     fn set_lease(&self, leases: &mut BTreeMap<B256, Lease>, offer: B256, lease: Option<Lease>) -> io::Result<()> {
-        let path = self.directory.join(LEASES).join(format!("{offer:x}"));
         match lease {
             _ if leases.get(&offer) == lease.as_ref() => {}
             Some(lease) => {
-                self.write(&path, &checked_json::encode(&lease)?)?;
+                self.records.put(&lease_name(offer), &checked_json::encode(&lease)?, Secrecy::Public)?;
                 leases.insert(offer, lease);
             }
             None => {
+                self.records.remove(&lease_name(offer), Secrecy::Public)?;
                 leases.remove(&offer);
-                fs::remove_file(path)?;
             }
         }
         Ok(())
@@ -198,7 +221,7 @@ impl RecordStore {
         let leases = &mut *self.leases.lock();
         let applies = match leases.get(&offer) {
             Some(known) => known.purpose == lease.purpose,
-            None => self.leasable_files(offer)?.is_empty(),
+            None => self.leasable_names(offer)?.is_empty(),
         };
         if applies { self.set_lease(leases, offer, Some(lease)) } else { Ok(()) }
     }
@@ -276,69 +299,25 @@ impl RecordStore {
     pub(crate) fn set_bookmark(&self, bookmark: Bookmark) -> io::Result<()> {
         let mut known = self.bookmark.lock();
         if known.as_ref() != Some(&bookmark) {
-            self.write_note(BOOKMARK_FILE, &bookmark)?;
+            self.write_note(BOOKMARK, &bookmark)?;
             *known = Some(bookmark);
         }
         Ok(())
     }
 
-    /// Replaces the bookmark or the blocks for invoices, with a checksum if the format has one.
+    /// Replaces the bookmark or the blocks for invoices. Either can be a file, but release 0.4.0 refuses their checksum.
     fn write_note(&self, name: &str, note: &impl Serialize) -> io::Result<()> {
-        let has_checksum = self.version >= CHECKSUMS.version;
-        let bytes = if has_checksum { checked_json::encode(note)? } else { serde_json::to_vec(note)? };
-        self.write(&self.directory.join(name), &bytes)
-    }
-
-    fn writer_of(&self, directory: &Path) -> &Mutex<()> {
-        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(directory);
-        &self.writers[hash as usize % WRITERS]
-    }
-
-    fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let creator = self.creator.lock();
-        create_directory(&self.directory)?;
-        drop(creator);
-
-        let directory = pervade_host::fs::parent(path);
-        let _writer = self.writer_of(directory).lock();
-        create_directory(directory)?;
-        pervade_host::fs::replace_with_mode(path, bytes, 0o600)
-    }
-}
-
-/// Returns the path of a record within the store.
-fn name_of((offer, record): RecordKey) -> String {
-    match record {
-        AgreementRecord::Items => format!("{offer:x}/items"),
-        AgreementRecord::Bills(root) => format!("{offer:x}/{root:x}.bills"),
-        AgreementRecord::Inputs(root) => format!("{offer:x}/{root:x}.inputs"),
-        AgreementRecord::Logs => format!("{offer:x}/logs"),
+        let bytes = if self.has_first_format { serde_json::to_vec(note)? } else { checked_json::encode(note)? };
+        self.records.put(name, &bytes, Secrecy::Public)
     }
 }
 
 fn describe_damage(key: RecordKey) -> String {
     format!(
         "agreements/{} is damaged; a party's running node replaces it from the chain or from the other party's node. \
-         If that fails, stop the node, and copy the file from a backup, or else delete it",
+         If that fails, stop the node, and delete the file. Then copy it from a backup, or else agreements/{PACK_FILE}",
         name_of(key)
     )
-}
-
-/// Reads the blocks for invoices, or returns `None` if their file is damaged.
-pub(crate) fn read_invoice_blocks(directory: &Path) -> io::Result<Option<BTreeMap<u32, u64>>> {
-    match checked_json::read(&directory.join(INVOICE_BLOCKS)) {
-        Err(error) if error.kind() == ErrorKind::InvalidData => Ok(None),
-        blocks => Ok(Some(blocks?.unwrap_or_default())),
-    }
-}
-
-/// Creates a directory durably, unless it exists.
-fn create_directory(directory: &Path) -> io::Result<()> {
-    if directory.is_dir() {
-        return Ok(());
-    }
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    pervade_host::fs::sync_parent(directory).inspect_err(|_| drop(fs::remove_dir(directory)))
 }
 
 impl AgreementHost for RecordStore {
@@ -375,7 +354,8 @@ impl AgreementHost for RecordStore {
     }
 
     fn put(&self, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<(), String> {
-        self.write(&self.path(offer, record), bytes).map_err(|error| format!("failed to store {record:?}: {error}"))?;
+        let stored = self.records.put(&name_of((offer, record)), bytes, secrecy(record));
+        stored.map_err(|error| format!("failed to store {record:?}: {error}"))?;
         if self.damaged.lock().remove((offer, record)) {
             tracing::info!(file = %name_of((offer, record)), "replaced a damaged file of agreements");
         }
@@ -392,10 +372,7 @@ impl AgreementHost for RecordStore {
     }
 
     fn get(&self, offer: B256, record: AgreementRecord) -> Result<Option<Vec<u8>>, String> {
-        match fs::read(self.path(offer, record)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(|error| format!("failed to read {record:?}: {error}")),
-        }
+        self.records.get(&name_of((offer, record))).map_err(|error| format!("failed to read {record:?}: {error}"))
     }
 
     fn fetch_evidence(
@@ -411,11 +388,18 @@ impl AgreementHost for RecordStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
+    use std::{fs, os::unix::fs::PermissionsExt};
+
+    /// Returns an empty store with the newest format.
+    fn migrated() -> tempfile::TempDir {
+        let directory = tempfile::tempdir().unwrap();
+        FORMAT.migrate(directory.path(), u16::MAX).unwrap();
+        directory
+    }
 
     #[test]
     fn a_draft_is_removed_only_if_it_is_known_to_have_expired_without_an_offer() {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = migrated();
         let store = RecordStore::open(directory.path().into(), None, None).unwrap();
         let offers = [1, 2, 3].map(B256::repeat_byte);
         for (offer, expiry) in offers.into_iter().zip([99, 99, 100]) {
@@ -426,7 +410,7 @@ mod tests {
         assert_eq!(stored(), [true; 3]);
         store.expire(100, |offer, _| Ok(if offer == offers[0] { Phase::Offered } else { Phase::None })).unwrap();
         assert_eq!(stored(), [true, false, true]);
-        assert_eq!(fs::read_dir(directory.path().join(LEASES)).unwrap().count(), 1);
+        assert_eq!(leases::read_all(&store.records).unwrap().len(), 1);
     }
 
     #[test]
@@ -447,7 +431,7 @@ mod tests {
 
     #[test]
     fn a_referee_keeps_the_logs_but_not_the_items_that_it_has_fetched_later() {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = migrated();
         let store = RecordStore::open(directory.path().into(), None, None).unwrap();
         let offer = B256::ZERO;
         store.put(offer, AgreementRecord::Logs, b"logs").unwrap();
@@ -480,10 +464,10 @@ mod tests {
         assert_eq!(open().invoice_block(101 * DAY), Some(8));
 
         fs::write(directory.path().join(INVOICE_BLOCKS), "{").unwrap();
-        assert!(crate::check_notes(directory.path()).unwrap().concat().contains("invoice-blocks is damaged"));
+        assert!(crate::check_without_chain(directory.path()).unwrap().concat().contains("invoice-blocks is damaged"));
         open().repair_invoice_blocks(5, 101 * DAY).unwrap();
         assert_eq!([131 * DAY, 132 * DAY].map(|time| open().invoice_block(time)), [Some(5), None]);
-        assert!(crate::check_notes(directory.path()).unwrap().is_empty());
+        assert!(crate::check_without_chain(directory.path()).unwrap().is_empty());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Checks a node's records against the hashes on chain, and tells its host which of them are damaged.
 use crate::{
     Agreement, AgreementRecord, Agreements,
-    decided::parse_bills,
+    decided::read_bills,
     error::{AgreementError, Deadline, Result},
     kept_logs::KeptLogs,
     record::Annexes,
@@ -46,9 +46,9 @@ impl Agreements {
         // A backup's files can be newer than the chain against which it checks them.
         let pending = agreement.pending.iter().map(|it| (it.hash, &it.offer));
         for (hash, offer) in versions.chain(pending) {
-            match annexes.get(hash) {
+            match annexes.known(hash) {
                 Ok(annex) => {
-                    if let Some(bills) = parse_bills(&bytes, offer, &annex, root) {
+                    if let Some((bills, _)) = read_bills(&bytes, offer, &annex, root) {
                         return self.verify_inputs(agreement, root, &bills);
                     }
                 }

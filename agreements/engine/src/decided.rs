@@ -1,14 +1,15 @@
 //! Finds the bills that have decided a period: in memory, in the node's store, or by computing them again.
 use crate::{
     Agreement, AgreementRecord, Agreements, SharedRecord,
+    erasure::ErasedLeaves,
     error::{AgreementError, Result},
     evaluator::{Billed, Evaluator},
     logs::Lookup,
-    record::{Annexes, terms},
+    record::{Annexes, KnownAnnex, terms},
 };
 use alloy_primitives::{B256, keccak256};
 use pervade_billing::{Carry, Evidence, ItemBill, Period, PeriodBills, basis::Basis};
-use pervade_contracts::agreements::{Annex, Offer};
+use pervade_contracts::agreements::Offer;
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Returns the bills that have decided a period.
@@ -43,12 +44,14 @@ impl History<'_> {
         }
 
         let version = agreement.version_of(period);
-        let annex = Annexes { engine, agreement, deadline: self.evaluator.deadline }.get(version.hash)?;
-        let own =
-            History { agreement, evaluator: Evaluator { offer: &version.offer, annex: &annex, ..self.evaluator } };
+        let known = Annexes { engine, agreement, deadline: self.evaluator.deadline }.known(version.hash)?;
+        let own = History {
+            agreement,
+            evaluator: Evaluator { offer: &version.offer, annex: &known.annex, ..self.evaluator },
+        };
         let stored = agreement.stored(engine, AgreementRecord::Bills(root))?;
-        let bills = match stored.as_ref().and_then(|bytes| parse_bills(bytes, &version.offer, &annex, root)) {
-            Some(bills) => bills,
+        let bills = match stored.as_ref().and_then(|bytes| read_bills(bytes, &version.offer, &known, root)) {
+            Some((bills, _)) => bills,
             None => {
                 let damage =
                     stored.map(|_| engine.report_damage(agreement.id, agreement.hash, AgreementRecord::Bills(root)));
@@ -156,6 +159,19 @@ impl History<'_> {
 }
 
 /// Decodes untrusted bills, if they have this root.
-pub(crate) fn parse_bills(bytes: &[u8], offer: &Offer, annex: &Annex, root: B256) -> Option<PeriodBills> {
-    PeriodBills::from_bytes(bytes, offer, annex).filter(|bills| bills.root() == root)
+pub(crate) fn parse_bills(bytes: &[u8], offer: &Offer, known: &KnownAnnex, root: B256) -> Option<PeriodBills> {
+    PeriodBills::with_item_hashes(bytes, offer, &known.annex, known.leaves()).filter(|bills| bills.root() == root)
+}
+
+/// Like [`parse_bills`], for a record of the node's own store, which an erasure can have changed.
+pub(crate) fn read_bills(
+    record: &[u8],
+    offer: &Offer,
+    known: &KnownAnnex,
+    root: B256,
+) -> Option<(PeriodBills, ErasedLeaves)> {
+    let (erased, encoded) = ErasedLeaves::split(record)?;
+    let mut bills = PeriodBills::with_item_hashes(encoded, offer, &known.annex, known.leaves())?;
+    bills.items.iter_mut().enumerate().for_each(|(index, bill)| bill.leaf = erased.original(index, bill.leaf));
+    (bills.root() == root).then_some((bills, erased))
 }

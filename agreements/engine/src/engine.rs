@@ -268,7 +268,8 @@ impl Agreements {
                 let decided = agreement.state.decided;
                 let period = (0..decided).find(|period| agreement.bills_root(*period).is_ok_and(|it| it == root));
                 let version = agreement.version_of(period.unwrap_or(decided));
-                let bills = parse_bills(bytes, &version.offer, self.annex_of(agreement, version.hash)?.as_ref(), root);
+                let annex = Annexes { engine: self, agreement, deadline: Deadline(None) }.known(version.hash)?;
+                let bills = parse_bills(bytes, &version.offer, &annex, root);
                 let mut bills = bills.ok_or_else(|| invalid("the bills do not have the stated root"))?;
                 // The root does not bind these texts.
                 bills.items.iter_mut().for_each(|item| item.failure = None);
@@ -382,7 +383,7 @@ impl Agreements {
         self.put(agreement, agreement.hash, AgreementRecord::Bills(root), &records.bills.to_bytes())
     }
 
-    fn put(&self, agreement: &Agreement, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
+    pub(crate) fn put(&self, agreement: &Agreement, offer: B256, record: AgreementRecord, bytes: &[u8]) -> Result<()> {
         let host = self.host.as_ref().ok_or_else(|| internal("this node stores no agreements"))?;
         host.put(offer, record, bytes).map_err(internal)?;
         // A row needs only what the node's blocks do not show.

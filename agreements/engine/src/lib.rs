@@ -36,6 +36,7 @@ mod details;
 mod documents;
 mod draft;
 mod engine;
+mod erasure;
 mod error;
 mod evaluator;
 mod feed;

@@ -5,7 +5,7 @@ use crate::{
     decided::History,
     error::{AgreementError, Deadline, Result, internal, invalid},
     evaluator::Evaluator,
-    record::{Head, terms},
+    record::{Annexes, Head, terms},
 };
 use alloy_primitives::{B256, Bytes, keccak256};
 use alloy_sol_types::SolValue;
@@ -49,7 +49,7 @@ pub fn prove_bill(engine: &Agreements, viewer: &Viewer, query: &BillQuery) -> Re
         Some(billed) => billed.evidence,
         None => fetch_evidence(&history, period, item)?.ok_or_else(|| invalid(NOT_DELIVERED))?,
     };
-    let bill = prove_item(&history, &annex.leaves(), period, item, evidence)?;
+    let bill = prove_item(&history, &item_hashes(&history, period)?, period, item, evidence)?;
     let receipts = prove_receipts(engine, &agreement, period, query.checkpoint)?;
     Ok(BillFile { bill: BillProof { code: terms.code(), receipts, ..bill } })
 }
@@ -134,7 +134,7 @@ fn fill(
     page.days = [times.start.saturating_sub(margin), times.end.saturating_add(margin)].map(day_of);
     (page.code, page.receipts) = (terms.code(), prove_receipts(engine, agreement, period, None)?);
 
-    let leaves = annex.leaves();
+    let leaves = item_hashes(&history, period)?;
     let started = Instant::now();
     let mut bytes = 0;
     for index in from_item..annex.items.len() {
@@ -162,6 +162,13 @@ fn without_shared_parts(bill: &BillProof) -> serde_json::Result<String> {
     let mut members: BTreeMap<&str, &RawValue> = serde_json::from_str(&text)?;
     members.retain(|name, _| !matches!(*name, "code" | "receipts"));
     serde_json::to_string(&members)
+}
+
+/// Returns the leaves of a period's annex, as they were before any erasure.
+fn item_hashes(history: &History<'_>, period: u16) -> Result<Vec<B256>> {
+    let Evaluator { engine, deadline, .. } = history.evaluator;
+    let agreement = history.agreement;
+    Ok(Annexes { engine, agreement, deadline }.known(agreement.version_of(period).hash)?.leaves())
 }
 
 /// Returns a proof with empty `code` and `receipts`.

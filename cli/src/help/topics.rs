@@ -84,6 +84,8 @@ pub(super) const LAYOUTS: &[Layout] = &[
             "datadir check",
             "datadir prune",
             "datadir reindex",
+            "datadir repair-agreements",
+            "datadir delete-agreement",
             "recovery report",
             "recovery plan",
             "recovery accept",

@@ -6,6 +6,7 @@ use crate::{
     recovery::found,
 };
 use pervade_node::{dev::mnemonic_accounts, keys::write_keystore};
+use pervade_records::{DATABASE_FILE, PACK_FILE, Records};
 use pervade_semantics::write_rfc3339;
 use pervade_testkit::{Process, Signal};
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -33,8 +34,8 @@ const QUESTIONS: [&str; 5] = [
 /// The file without a checksum. The hash of the genesis block does not cover all of its bytes, so it is only cut.
 const UNCHECKED: &str = "genesis.json";
 /// The small files in which the check must find any damage.
-const CHECKSUMMED: [&str; 4] =
-    ["lists.json", "sinks/positions.json", "agreements/bookmark.json", "agreements/invoice-blocks"];
+const CHECKSUMMED: [&str; 2] = ["lists.json", "sinks/positions.json"];
+const RECORDS: &str = "agreements/records.redb";
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
 
 fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
@@ -110,9 +111,9 @@ impl Site {
         let report =
             json!({"jsonrpc": "2.0", "id": 1, "method": "pervade_submitSinkStatus", "params": [{"name": "erp"}]});
         assert!(crate::access::http(port, "POST /", &report.to_string()).contains("true"));
-        let bookmark = || fs::read_to_string(site.path("data/agreements/bookmark.json")).unwrap_or_default();
         wait_until("the agent has finished", || {
-            bookmark().contains(r#""lastId":2"#) && bookmark().contains(r#""unfinished":[]"#)
+            let bookmark = text(&site.records().get("bookmark.json").unwrap().unwrap_or_default());
+            bookmark.contains(r#""lastId":2"#) && bookmark.contains(r#""unfinished":[]"#)
         });
         stop(node);
 
@@ -124,6 +125,25 @@ impl Site {
         self.dir.path().join(name)
     }
 
+    fn records(&self) -> Records {
+        Records::read_only(&self.path("data/agreements")).unwrap()
+    }
+
+    /// Returns the names of the confidential agreement's items and bills.
+    fn private_records(&self) -> [String; 2] {
+        let records = self.records();
+        let has_items = |offer: &String| offer.len() == 64 && records.list(offer).unwrap().contains("items");
+        let offer = records.list("").unwrap().into_iter().find(has_items).unwrap();
+        let bills = records.list(&offer).unwrap().into_iter().rfind(|name| name.ends_with(".bills")).unwrap();
+        [format!("{offer}/items"), format!("{offer}/{bills}")]
+    }
+
+    /// Returns each place at which the database of agreements has some bytes.
+    fn places_of(&self, record: &[u8]) -> Vec<usize> {
+        let bytes = fs::read(self.path("data").join(RECORDS)).unwrap();
+        bytes.windows(record.len()).enumerate().filter(|(_, part)| *part == record).map(|(place, _)| place).collect()
+    }
+
     /// Replaces the file or directory `to` with a copy of `from`.
     fn copy(&self, from: impl AsRef<Path>, to: impl AsRef<Path>) {
         self.remove(&to);
@@ -132,6 +152,12 @@ impl Site {
 
     fn remove(&self, name: impl AsRef<Path>) {
         assert!(Command::new("rm").arg("-rf").arg(self.path(name)).status().unwrap().success());
+    }
+
+    /// Gives the node the small records of agreements, as a backup of the intact data has them.
+    fn add_pack(&self) {
+        let pack = Records::pack(&self.path("intact/agreements")).unwrap();
+        fs::write(self.path("data/agreements").join(PACK_FILE), pack).unwrap();
     }
 
     fn run(&self, line: &str) -> Output {
@@ -185,13 +211,13 @@ fn stop(mut node: Process) {
 /// What the guide says to do about a damaged file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Remedy {
-    /// The running node replaces the file.
-    Wait,
     /// The next start replaces or ignores it.
     Start,
     Delete,
-    /// It comes back from a backup. So do the items of an offer here, because the node has no peer.
+    /// It comes back from a backup.
     RestoreFile,
+    /// The command keeps the intact records, and a backup adds the others, because the node has no peer.
+    RepairAgreements,
     /// Its whole store comes back from a backup, or else from the peers that this node lacks.
     RestoreStore,
     MoveStoreAway,
@@ -200,10 +226,10 @@ enum Remedy {
 impl Remedy {
     fn of(file: &str) -> Self {
         match file.split('/').collect::<Vec<_>>()[..] {
-            ["agreements", "bookmark.json" | "FORMAT"] => Self::Delete,
-            ["agreements", _, "items"] | ["genesis.json"] => Self::RestoreFile,
-            ["agreements", _, _] => Self::Wait,
-            ["agreements", "invoice-blocks"] | ["sinks", "positions.json"] | ["lists.json" | "rules"] => Self::Start,
+            ["agreements", "FORMAT"] => Self::Delete,
+            ["agreements", DATABASE_FILE] => Self::RepairAgreements,
+            ["genesis.json"] => Self::RestoreFile,
+            ["sinks", "positions.json"] | ["lists.json" | "rules"] => Self::Start,
             ["db" | "private", ..] => Self::RestoreStore,
             ["gateway" | "txpool", ..] => Self::MoveStoreAway,
             _ => panic!("the guide has no remedy for {file}"),
@@ -215,6 +241,8 @@ impl Remedy {
 fn names(message: &str, file: &str) -> bool {
     let phrases: &[&str] = match file.split('/').next().unwrap() {
         "agreements" if file.ends_with("FORMAT") => &["store of agreements"],
+        // A record that the database has lost is named like a file.
+        "agreements" => &["running node replaces it"],
         "db" => &["data/db", "\"db\" subdirectory"],
         "gateway" => &["data/gateway", "gateway: the journal"],
         // The last batch of a file counts as never received, as after a power loss.
@@ -253,9 +281,6 @@ fn damage_and_repair(site: &Site, file: &str, expected: &[String], random: &mut 
                 assert!(names(answer, file), "{answer}\ninstead of\n{expected}");
                 is_noticed = true;
             }
-            if remedy == Remedy::Wait && is_noticed {
-                wait_until("the node replaces the file", || node.log().contains("replaced a damaged file"));
-            }
             stop(node);
         }
         Err(log) => {
@@ -269,12 +294,46 @@ fn damage_and_repair(site: &Site, file: &str, expected: &[String], random: &mut 
 
     let store = file.split('/').next().unwrap();
     match remedy {
-        Remedy::Wait | Remedy::Start => {}
+        Remedy::Start => {}
+        Remedy::RepairAgreements => {
+            site.succeed("datadir repair-agreements --datadir data");
+            site.add_pack();
+        }
         Remedy::Delete => site.remove(&path),
         Remedy::RestoreFile => site.copy(format!("intact/{file}"), &path),
         Remedy::RestoreStore => site.copy(format!("intact/{store}"), format!("data/{store}")),
         Remedy::MoveStoreAway => site.remove(format!("data/{store}")),
     }
+    let node = site.start().unwrap();
+    assert_eq!(site.answers(), expected);
+    stop(node);
+    assert_eq!(site.findings(), None);
+}
+
+/// Damages the bills, which the node computes again, and then the items, which only a backup has.
+fn damage_records(site: &Site, expected: &[String]) {
+    site.copy("intact", "data");
+    let [items, bills] = site.private_records();
+    let damage = |name: &str| {
+        let file = site.path("data").join(RECORDS);
+        let mut bytes = fs::read(&file).unwrap();
+        site.places_of(&site.records().get(name).unwrap().unwrap()).into_iter().for_each(|place| bytes[place] ^= 1);
+        fs::write(file, bytes).unwrap();
+        let findings = site.findings().unwrap();
+        assert!(findings.contains("records.redb is damaged") && findings.contains(name), "{findings}");
+        site.start().unwrap()
+    };
+
+    let node = damage(&bills);
+    wait_until("the node replaces the bills", || node.log().contains("replaced a damaged file"));
+    stop(node);
+    assert_eq!(site.findings(), None);
+
+    let node = damage(&items);
+    let [_, public_bill, private_bill, ..] = site.answers();
+    assert!(public_bill == expected[1] && private_bill.contains(&items), "{public_bill}{private_bill}");
+    stop(node);
+    site.add_pack();
     let node = site.start().unwrap();
     assert_eq!(site.answers(), expected);
     stop(node);
@@ -293,7 +352,8 @@ async fn damage_each(is_chosen: impl Fn(&str) -> bool) {
 
     let files = files_in(&site.path("intact"));
     let chosen = Vec::from_iter(files.iter().map(|file| file.to_str().unwrap()).filter(|file| is_chosen(file)));
-    assert!(chosen.iter().any(|file| file.ends_with("/items")), "{chosen:?}");
+    assert!(chosen.contains(&RECORDS), "{chosen:?}");
+    damage_records(&site, &expected);
     for file in chosen {
         damage_and_repair(&site, file, &expected, &mut random);
     }
@@ -307,6 +367,34 @@ async fn long_no_answer_hides_a_damaged_file_of_agreements_or_sinks() {
 #[tokio::test]
 async fn slow_no_answer_hides_any_damaged_file() {
     damage_each(|_| true).await;
+}
+
+#[tokio::test]
+async fn long_erased_reading_leaves_the_database_of_agreements_and_no_amount_changes() {
+    let site = Site::new().await;
+    let [_, bills] = site.private_records();
+    let whole = site.records().get(&bills).unwrap().unwrap();
+    assert!(text(&whole).contains(r#""carry":"0x0"#) && !site.places_of(&whole).is_empty());
+
+    let node = site.start().unwrap();
+    assert!(site.answers()[2].contains("12.00 EUR"));
+    assert!(site.succeed("private erase urn:example:private --yes").contains("until 30 days after"));
+    for (method, params) in [("evm_increaseTime", json!([31 * 86_400])), ("evm_mine", json!([]))] {
+        let call = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+        assert!(crate::access::http(site.port, "POST /", &call.to_string()).contains("result"));
+    }
+    wait_until("the old bills have left the file", || site.places_of(&whole).is_empty());
+    assert!(text(&site.records().get(&bills).unwrap().unwrap()).contains(r#""carry":"0x""#));
+    assert!(site.succeed("agreement bill 2").contains("12.00 EUR"));
+    stop(node);
+    assert_eq!(site.findings(), None);
+
+    // The operator can delete the rest.
+    let erased = site.records().get(&bills).unwrap().unwrap();
+    assert!(!site.places_of(&erased).is_empty());
+    site.succeed("datadir delete-agreement 2 --datadir data --yes");
+    assert!(site.places_of(&erased).is_empty());
+    assert_eq!(site.findings(), None);
 }
 
 #[test]

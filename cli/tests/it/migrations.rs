@@ -12,6 +12,7 @@ use pervade_node::{
     rehearsal::{SCRATCH_DIRECTORY, Scratch, rehearse},
     stores::StoreLocation,
 };
+use pervade_records::Records;
 use pervade_storage::{RulesStamp, StorageOptions};
 use std::{fs, io, os::unix::fs::PermissionsExt, path::Path};
 use tempfile::TempDir;
@@ -119,11 +120,16 @@ fn restore_of_a_migrated_store_shuts_older_releases_out() {
     succeed(dir, "restore backup --dir unmigrated --yes");
     assert_eq!(rules_of("unmigrated"), None);
 
-    fs::create_dir(dir.join(DATA).join("agreements")).unwrap();
+    let items = format!("{}/items", "11".repeat(32));
+    let file = dir.join(DATA).join("agreements").join(&items);
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    fs::write(&file, "a draft").unwrap();
     assert!(succeed(dir, &format!("datadir migrate --datadir {DATA}")).contains("newest format"));
     succeed(dir, "backup later --dir devnet/node0");
     succeed(dir, "restore later --dir migrated --yes --backup-key devnet/keys/member0/backup-key.txt");
     assert_eq!(fs::read_to_string(dir.join("migrated/data/agreements/FORMAT")).unwrap(), "2\n");
+    let restored = Records::open(&dir.join("migrated/data/agreements")).unwrap();
+    assert_eq!((file.exists(), restored.get(&items).unwrap()), (false, Some(b"a draft".to_vec())));
     assert_eq!(rules_of("migrated"), Some(format!("{}\n", Rules::V4.digest())));
     // Release 0.4.0 reads that file only in a directory that has a pool.
     assert!(dir.join("migrated/data/txpool").is_dir());

@@ -77,6 +77,7 @@ fn assert_every_command_refuses(dir: &Path, reason: &str) {
         "datadir check",
         "datadir prune --keep 1",
         "datadir reindex",
+        "datadir repair-agreements",
         "datadir rehearse",
         "datadir migrate",
         "recovery report report.json",

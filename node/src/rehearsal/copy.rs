@@ -1,6 +1,7 @@
 //! Copies a data directory while its node may be running. Each store of the copy is in a state that a kill could leave.
 use crate::{NodeError, datadir::DataDir};
 use pervade_private_store::Store;
+use pervade_records::{DATABASE_FILE, Records};
 use pervade_storage::{copy_database, unless_deleted};
 use rustix::fs::statvfs;
 use std::{
@@ -41,10 +42,15 @@ pub(super) fn copy_datadir(original: &DataDir, copy: &DataDir) -> Result<(), Nod
     for store in [DataDir::txpool, DataDir::consensus, DataDir::gateway] {
         copy_when_unchanged(&store(original), &store(copy)).map_err(NodeError::file("copy", store(original)))?;
     }
-    // These replace their files atomically.
+    // These replace their files atomically, except for the database of agreements.
     for store in [DataDir::agreements, DataDir::sinks, DataDir::recoveries] {
         let copied = copy_changes(&store(original), &store(copy), &mut BTreeMap::new());
         copied.map_err(NodeError::file("copy", store(original)))?;
+    }
+    let records = Records::database_bytes(&original.agreements());
+    if let Some(bytes) = records.map_err(NodeError::file("read", original.agreements()))? {
+        let file = copy.agreements().join(DATABASE_FILE);
+        fs::write(&file, bytes).map_err(NodeError::file("write", &file))?;
     }
     for file in original.loose_files() {
         let copied = fs::copy(&file, copy.root().join(file.file_name().unwrap_or_default()));
@@ -138,7 +144,7 @@ fn copy_when_unchanged(from: &Path, to: &Path) -> io::Result<()> {
 fn copy_changes(from: &Path, to: &Path, copied: &mut BTreeMap<PathBuf, Revision>) -> io::Result<bool> {
     let mut earlier = std::mem::take(copied);
     let mut has_changed = false;
-    // Files precede directories, because the bookmark of agreements must not be newer than their records.
+    // Files precede directories, because a bookmark of agreements should not be newer than their records.
     let is_directory = |entry: &DirEntry| entry.file_type().is_dir();
     for entry in WalkDir::new(from).follow_links(true).sort_by_key(is_directory) {
         let Some(entry) = unless_deleted(entry.map_err(io::Error::from))? else { continue };

@@ -41,14 +41,17 @@ impl PeriodBills {
     /// Decodes untrusted bytes, or returns `None` unless they have one bill per item. It recomputes the leaves, so a
     /// matching [`Self::statement`] proves everything except the reasons for failures.
     pub fn from_bytes(bytes: &[u8], offer: &Offer, annex: &Annex) -> Option<Self> {
+        Self::with_item_hashes(bytes, offer, annex, annex.leaves())
+    }
+
+    /// Like [`Self::from_bytes`], with the [`Annex::leaves`] that an annex had before an erasure.
+    pub fn with_item_hashes(bytes: &[u8], offer: &Offer, annex: &Annex, hashes: Vec<B256>) -> Option<Self> {
         let Encoded::V1 { end, items: encoded } = serde_json::from_slice(bytes).ok()?;
         if encoded.len() != annex.items.len() {
             return None;
         }
         let mut items = Vec::with_capacity(encoded.len());
-        for (((call, bill, has_ended, failure), item), hash) in
-            encoded.into_iter().zip(&annex.items).zip(annex.leaves())
-        {
+        for (((call, bill, has_ended, failure), item), hash) in encoded.into_iter().zip(&annex.items).zip(hashes) {
             let next = bill.next();
             let split = bill.amount.split(&Limits::of(offer, item));
             let failure = failure.as_deref().map(printable);

@@ -57,6 +57,14 @@ pub fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
     Ok(with_checksum(&serde_json::to_vec(value)?))
 }
 
+/// Reverses [`encode`].
+///
+/// # Errors
+/// Returns an error of the kind [`ErrorKind::InvalidData`] if the contents are damaged.
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    parse(&verify(bytes)?)
+}
+
 /// Reads a file, if it exists.
 ///
 /// # Errors
@@ -64,7 +72,7 @@ pub fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
 pub fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
     match fs::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        bytes => parse(&verify(&bytes?)?).map(Some),
+        bytes => decode(&bytes?).map(Some),
     }
 }
 

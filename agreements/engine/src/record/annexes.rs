@@ -5,12 +5,13 @@
 use super::Agreement;
 use crate::{
     AgreementRecord, Agreements, SharedRecord,
+    erasure::ErasedLeaves,
     error::{AgreementError, Deadline, Result, internal, invalid},
     logs::{Lookup, events_in, filter_for},
 };
 use alloy_primitives::B256;
 use alloy_sol_types::{SolEvent, SolValue};
-use pervade_contracts::agreements::{Annex, IAgreements::AnnexPublished, Offer};
+use pervade_contracts::agreements::{Annex, IAgreements::AnnexPublished, Offer, merkle_root};
 use std::sync::Arc;
 
 /// An offer that an annex depends on.
@@ -20,6 +21,36 @@ struct Link<'a> {
     offer: &'a Offer,
     proposed_block: u64,
     is_published: bool,
+}
+
+/// An annex as the node has it.
+#[derive(Clone)]
+pub(crate) struct KnownAnnex {
+    pub(crate) annex: Arc<Annex>,
+    /// The hashes of what an erasure has changed in it.
+    pub(crate) erased: Arc<ErasedLeaves>,
+}
+
+impl KnownAnnex {
+    /// Returns the leaves that have the offer's root.
+    pub(crate) fn leaves(&self) -> Vec<B256> {
+        self.erased.originals(self.annex.leaves())
+    }
+
+    fn decode(record: &[u8]) -> Option<Self> {
+        let (erased, encoded) = ErasedLeaves::split(record)?;
+        Some(Self { annex: Arc::new(Annex::decode(encoded).ok()?), erased: Arc::new(erased) })
+    }
+
+    /// Like [`Annex::check`]. The root of an erased annex has been checked when it was read.
+    fn check(self, offer: &Offer) -> Result<Self, String> {
+        let changed = (self.erased.len() > 0).then(|| Offer { annexRoot: self.annex.root(), ..offer.clone() });
+        self.annex.check(changed.as_ref().unwrap_or(offer)).map(|()| self)
+    }
+
+    fn size(&self) -> usize {
+        self.annex.details.len() + self.annex.items.abi_encoded_size() + self.erased.len() * size_of::<(usize, B256)>()
+    }
 }
 
 /// The annexes of one agreement, for a reader that has any role that they require.
@@ -58,29 +89,37 @@ pub(super) fn items_key(agreement: &Agreement, hash: B256) -> Option<B256> {
 impl Annexes<'_> {
     /// Returns the annex of a version or a pending amendment, which has been checked against that offer.
     pub(crate) fn get(&self, hash: B256) -> Result<Arc<Annex>> {
+        Ok(self.known(hash)?.annex)
+    }
+
+    /// Like [`Self::get`], for a reader that needs the hashes of the items.
+    pub(crate) fn known(&self, hash: B256) -> Result<KnownAnnex> {
         let links = lineage(self.agreement, hash);
         let link = links.last().ok_or_else(|| self.agreement.unknown_offer(hash))?;
         if let Some(known) = self.cached(link) {
             return known.map_err(invalid);
         }
 
-        let annex = if link.offer.is_public() { self.published(&links)? } else { Ok(self.stored(link)?) };
-        let annex = annex.and_then(|annex| annex.check(link.offer).map(|()| annex));
-        let size = annex.as_ref().map_or_else(String::len, |it| it.details.len() + it.items.abi_encoded_size());
+        let annex = match link.offer.is_public() {
+            true => self.published(&links)?.map(|annex| KnownAnnex { annex, erased: Arc::default() }),
+            false => Ok(self.stored(link)?),
+        };
+        let annex = annex.and_then(|annex| annex.check(link.offer));
+        let size = annex.as_ref().map_or_else(String::len, KnownAnnex::size);
         self.engine.cache.annexes.lock().insert(hash, annex.clone(), size);
         annex.map_err(invalid)
     }
 
-    fn cached(&self, link: &Link<'_>) -> Option<Result<Arc<Annex>, String>> {
+    fn cached(&self, link: &Link<'_>) -> Option<Result<KnownAnnex, String>> {
         self.engine.cache.annexes.lock().get(&link.hash).cloned()
     }
 
-    fn stored(&self, link: &Link<'_>) -> Result<Arc<Annex>> {
+    fn stored(&self, link: &Link<'_>) -> Result<KnownAnnex> {
         let offer = items_key(self.agreement, link.hash).unwrap_or(link.hash);
         let bytes = self.engine.host.as_ref().map_or(Ok(None), |host| host.get(offer, AgreementRecord::Items));
         let bytes = bytes.map_err(internal)?.ok_or(AgreementError::NoAnnex { offer })?;
-        let annex = Annex::decode(&bytes).ok().filter(|it| it.root() == link.offer.annexRoot);
-        annex.map(Arc::new).ok_or_else(|| {
+        let annex = KnownAnnex::decode(&bytes).filter(|it| merkle_root(&it.leaves()) == link.offer.annexRoot);
+        annex.ok_or_else(|| {
             let problem = self.engine.report_damage(self.agreement.id, offer, AgreementRecord::Items);
             AgreementError::Damaged { record: SharedRecord::Items(offer), problem }
         })
@@ -103,7 +142,8 @@ impl Annexes<'_> {
     ///
     /// It does not check the annexes in between. The result therefore does not depend on which of them the cache has.
     fn published(&self, links: &[Link<'_>]) -> Result<Result<Arc<Annex>, String>> {
-        let known = links.iter().enumerate().rev().find_map(|(index, it)| Some((index + 1, self.cached(it)?.ok()?)));
+        let known =
+            links.iter().enumerate().rev().find_map(|(index, it)| Some((index + 1, self.cached(it)?.ok()?.annex)));
         let (first, mut annex) = known.unwrap_or_default();
         for link in links.iter().skip(first).filter(|it| it.offer.annexBytes > 0) {
             match Annex::decode_changes(&annex, &self.parts(link)?) {

@@ -1,9 +1,10 @@
 //! What the engine keeps in memory.
+use super::KnownAnnex;
 use crate::{blooms::VerifiedBlooms, logs::BlockLogs, mentions::Mentions, table::Table};
 use alloy_primitives::{B256, Bytes};
 use parking_lot::Mutex;
 use pervade_billing::{PeriodBills, Terms};
-use pervade_contracts::agreements::{Annex, Offer};
+use pervade_contracts::agreements::Offer;
 use pervade_rpc_types::BundleReceipt;
 use pervade_semantics::MappingCache;
 use std::sync::Arc;
@@ -17,12 +18,12 @@ const CACHE_BYTES_MAX: usize = 32 << 20;
 
 type Cache<T> = Mutex<MappingCache<T, CACHE_BYTES_MAX>>;
 
-/// Values that never change. Each key includes the hash of a whole offer, a block, a state or some code.
+/// Values that only an erasure changes. Each key includes the hash of a whole offer, a block, a state or some code.
 #[derive(Default)]
 pub(crate) struct AgreementCache {
     pub(super) offers: Mutex<MappingCache<Arc<Offer>, OFFERS_BYTES_MAX>>,
     /// An invalid annex has the reason instead, so that it is not inflated again.
-    pub(super) annexes: Cache<Result<Arc<Annex>, String>>,
+    pub(super) annexes: Cache<Result<KnownAnnex, String>>,
     pub(crate) bills: Cache<Arc<PeriodBills>>,
     /// The roots of decided bills, by the hash of their statement alone. Both are public.
     pub(crate) roots: Cache<B256>,
@@ -36,4 +37,12 @@ pub(crate) struct AgreementCache {
     /// This and the table are the exceptions, which follow the chain.
     pub(crate) mentions: Mutex<Mentions>,
     pub(crate) table: Table,
+}
+
+impl AgreementCache {
+    /// Drops the copies of all items and bills.
+    pub(crate) fn forget_records(&self) {
+        *self.annexes.lock() = MappingCache::new();
+        *self.bills.lock() = MappingCache::new();
+    }
 }

@@ -9,7 +9,7 @@ mod period;
 mod version;
 
 pub use agreement::Agreement;
-pub(crate) use annexes::Annexes;
+pub(crate) use annexes::{Annexes, KnownAnnex};
 pub(crate) use cache::AgreementCache;
 pub(crate) use head::{Head, contract, overlapping_ids, rules_in, rules_of_draft, terms};
 pub(crate) use journal::{DatedLog, Journal};

@@ -285,8 +285,8 @@ impl Draft {
         Ok(draft)
     }
 
-    /// Proves the IDs of private devices to the other party, which may not read them before it accepts. No erasure
-    /// reaches an annex, so this covers only the IDs that the title or the name of an item has anyway.
+    /// Proves the IDs of private devices to the other party, which may not read them before it accepts. An erasure
+    /// reaches an annex only after the end, so this covers only the IDs that the title or the name of an item has anyway.
     ///
     /// # Errors
     /// Returns an error that names the wrong field.

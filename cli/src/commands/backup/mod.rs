@@ -34,6 +34,7 @@ use pervade_node::{
     datadir::DataDir,
 };
 use pervade_private_store::{Store, StoreEntry};
+use pervade_records::{DATABASE_FILE, PACK_FILE, Records};
 use pervade_storage::{RulesStamp, StorageOptions};
 use std::{
     fs::{self, File},
@@ -231,7 +232,7 @@ fn named_files(config: &NodeConfig) -> impl Iterator<Item = &PathBuf> {
 }
 
 /// Copies a file or directory if it exists, without sockets, sign states, gateways' journals, unfinished files and the
-/// data directory. With `recipients`, it encrypts the files.
+/// data directory. A database of agreements becomes a pack. With `recipients`, it encrypts the files.
 pub(super) fn copy_tree(
     from: &Path,
     to: &Path,
@@ -244,23 +245,34 @@ pub(super) fn copy_tree(
     if is_unfinished || is_internal || !from.try_exists().map_err(CliError::file("read", from))? {
         return Ok(());
     }
+    let stored_as = |file: &Path| {
+        if recipients.is_some() { file.with_added_extension(ENCRYPTED_EXTENSION) } else { file.to_owned() }
+    };
     if from.is_file() && !from.ends_with(SIGN_STATE_FILE) {
         let source = match File::open(from) {
             // A running node has just removed it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             source => source.map_err(CliError::file("read", from))?,
         };
-        let to = if recipients.is_some() { &to.with_added_extension(ENCRYPTED_EXTENSION) } else { to };
-        copy_file(source, to, recipients)?;
+        copy_file(source, &stored_as(to), recipients)?;
     } else if from.is_dir() && !from.canonicalize().is_ok_and(|dir| dir == datadir) {
         create_private_dir(to)?;
         let mut names = names_in(from)?;
         if from.join(JOURNAL_FILE).exists() {
             names.retain(|name| !JOURNAL_ENTRIES.iter().any(|entry| name == Path::new(entry)));
         }
-        // The bookmark of agreements must not be newer than the records that it calls finished.
-        names.sort_by_cached_key(|name| from.join(name).is_dir());
-        names.iter().try_for_each(|name| copy_tree(&from.join(name), &to.join(name), datadir, recipients))?;
+        let has_records = from.join(DATABASE_FILE).exists();
+        names.retain(|name| !has_records || (name != Path::new(DATABASE_FILE) && name != Path::new(PACK_FILE)));
+
+        // The bookmark of agreements is a file or in the pack, and must not be newer than the records that it calls finished.
+        let (directories, files): (Vec<_>, Vec<_>) = names.iter().partition(|name| from.join(name).is_dir());
+        let copy = |name: &PathBuf| copy_tree(&from.join(name), &to.join(name), datadir, recipients);
+        files.into_iter().try_for_each(copy)?;
+        if has_records {
+            let pack = Records::pack(from).map_err(CliError::file("read", from))?;
+            copy_file(pack.as_slice(), &stored_as(&to.join(PACK_FILE)), recipients)?;
+        }
+        directories.into_iter().try_for_each(copy)?;
     }
     Ok(())
 }

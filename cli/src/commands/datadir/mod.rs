@@ -1,4 +1,4 @@
-//! `pervade datadir`: inspects, checks, prunes, reindexes and migrates a data directory.
+//! `pervade datadir`: inspects, checks, prunes, reindexes, repairs and migrates a data directory.
 mod upgrade;
 
 pub use upgrade::RehearseArgs;
@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use pervade_chainspec::ChainSpec;
 use pervade_node::{
-    agreements::needed_block,
+    agreements::{delete_records, give_up, needed_block, start_over},
     datadir::DataDir,
     ledger::{Certificates, Ledger},
     observer::Observer,
@@ -39,6 +39,10 @@ pub enum DatadirCommand {
     Prune(PruneArgs),
     /// Rebuild the observation index and the validator set index from the stored blocks
     Reindex(DataDirArgs),
+    /// Keep the intact records of agreements, and make the node examine all agreements and fetch what it lacks
+    RepairAgreements(RepairAgreementsArgs),
+    /// Delete the items and bills that this node has of an ended agreement
+    DeleteAgreement(DeleteAgreementArgs),
     /// Try the upgrade to this release on a temporary copy, and report its time, space and problems. The node may be
     /// running
     Rehearse(RehearseArgs),
@@ -82,6 +86,31 @@ pub struct PruneArgs {
     pub ignore_sinks: bool,
 }
 
+/// Arguments of `pervade datadir repair-agreements`.
+#[derive(Debug, Args)]
+pub struct RepairAgreementsArgs {
+    /// The data directory.
+    #[command(flatten)]
+    pub data: DataDirArgs,
+    /// Instead, stop waiting for the blocks of this ended agreement, which no peer has
+    #[arg(long, value_name = "ID")]
+    pub give_up: Option<u64>,
+}
+
+/// Arguments of `pervade datadir delete-agreement`.
+#[derive(Debug, Args)]
+pub struct DeleteAgreementArgs {
+    /// Number of the agreement
+    #[arg(value_name = "ID")]
+    pub agreement: u64,
+    /// The data directory.
+    #[command(flatten)]
+    pub data: DataDirArgs,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub yes: bool,
+}
+
 /// Runs `pervade datadir`.
 ///
 /// # Errors
@@ -92,6 +121,8 @@ pub fn run(command: &DatadirCommand) -> Result<(), CliError> {
         DatadirCommand::Check(args) => check(args),
         DatadirCommand::Prune(args) => prune(args),
         DatadirCommand::Reindex(args) => reindex(args),
+        DatadirCommand::RepairAgreements(args) => repair_agreements(args),
+        DatadirCommand::DeleteAgreement(args) => delete_agreement(args),
         DatadirCommand::Rehearse(args) => upgrade::rehearse(args),
         DatadirCommand::Migrate(args) => upgrade::migrate(args),
     }
@@ -228,6 +259,38 @@ fn show(bar: &ProgressBar, progress: CheckProgress) {
     });
     bar.set_length(progress.total);
     bar.set_position(progress.done);
+}
+
+fn repair_agreements(args: &RepairAgreementsArgs) -> Result<(), CliError> {
+    let datadir = args.data.datadir_to_write()?;
+    upgrade::check_has_database(&datadir)?;
+    let _lock = datadir.lock()?;
+    match args.give_up {
+        Some(id) if give_up(&datadir, id)? => println!("the node no longer waits for agreement {id}"),
+        Some(id) => {
+            let reason =
+                format!("the node is not waiting for agreement {id}; `pervade status` names the one to give up");
+            return Err(CliError::Setting { setting: "give-up", reason });
+        }
+        None => {
+            start_over(&datadir)?;
+            println!("start the node; until `pervade status` names no agreement, lists can lack amounts");
+        }
+    }
+    Ok(())
+}
+
+fn delete_agreement(args: &DeleteAgreementArgs) -> Result<(), CliError> {
+    let datadir = args.data.datadir()?;
+    upgrade::check_has_database(&datadir)?;
+    let (spec, storage) = open(&args.data, false)?;
+    // Opening the ledger first recovers any state that a crash lost.
+    let ledger = Ledger::open(spec, storage)?;
+    let id = args.agreement;
+    super::private::confirm(&format!("Delete the items and bills of agreement {id}?"), args.yes)?;
+    delete_records(&datadir, ledger.spec(), ledger.storage(), id)?;
+    println!("deleted the items and bills of agreement {id}; backups and other nodes keep theirs");
+    Ok(())
 }
 
 fn prune(args: &PruneArgs) -> Result<(), CliError> {

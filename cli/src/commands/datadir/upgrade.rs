@@ -98,7 +98,7 @@ pub(super) fn rehearse(args: &RehearseArgs) -> Result<(), CliError> {
 }
 
 /// Fails unless a node has used the directory, and the user may read it.
-fn check_has_database(datadir: &DataDir) -> Result<(), CliError> {
+pub(super) fn check_has_database(datadir: &DataDir) -> Result<(), CliError> {
     if datadir.database().try_exists().map_err(CliError::file("read", datadir.root()))? {
         return Ok(());
     }

@@ -16,8 +16,12 @@ use pervade_contracts::{
 use pervade_things::format_time;
 use serde_json::json;
 
-const KEPT_BY_AGREEMENTS: &str =
-    "the bills of agreements, with their totals, each counter's last billed reading, and what custom terms put there";
+/// What the records of agreements keep of an erased device, for a time and for good.
+const KEPT_BY_AGREEMENTS: [&str; 2] = [
+    "the names of an agreement's items, and each bill's last billed reading, until 30 days after that agreement's end",
+    "what invoices show: an agreement's title, order reference, companies and reasons for corrections, even if they \
+     name a device, and each bill's lines with their quantities",
+];
 
 /// Arguments of `pervade private erase`.
 #[derive(Debug, Args)]
@@ -99,7 +103,7 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     }
     print_field("erases", &format!("the readings of {scope}, {}", describe_days(call.firstDay, call.lastDay)));
     print_field("keeps", "messages not committed yet, backups, exports, and copies that a reader has made");
-    print_field("keeps", KEPT_BY_AGREEMENTS);
+    KEPT_BY_AGREEMENTS.iter().for_each(|kept| print_field("keeps", kept));
     let warning = "a broker may hold copies for an earlier topic or gateway of the stream, which are published if it \
                    returns there; delete those sessions or queues at the broker";
     print_field("warning", warning);
@@ -143,7 +147,7 @@ pub(super) async fn set_retention(args: &RetentionArgs) -> Result<(), CliError> 
             "keeps",
             "the readings that open agreements cover; one with more than 16 devices covers the whole fleet",
         );
-        print_field("keeps", KEPT_BY_AGREEMENTS);
+        KEPT_BY_AGREEMENTS.iter().for_each(|kept| print_field("keeps", kept));
         confirm("Erase them? This cannot be undone.", args.yes)?;
     }
     account.send(THINGS_ADDRESS, &call).await?;

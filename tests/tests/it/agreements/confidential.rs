@@ -60,7 +60,8 @@ fn files(path: &Path) -> eyre::Result<Haystack> {
 }
 
 fn salt(holder: &Member, deal: &Deal<'_>) -> eyre::Result<Marker> {
-    let items = std::fs::read(holder.dir.join(format!("data/agreements/{:x}/items", deal.offer.offer_hash())))?;
+    let records = pervade_records::Records::read_only(&holder.dir.join("data/agreements"))?;
+    let items = records.get(&format!("{:x}/items", deal.offer.offer_hash()))?.unwrap_or_default();
     let salt = Annex::decode(&items).map_err(eyre::Report::msg)?.salt;
     ensure!(!salt.is_zero(), "without a salt, the price could be guessed from the hashes");
     Ok(Marker::new("the salt", salt))

@@ -6,6 +6,7 @@ use super::{
 };
 use eyre::ensure;
 use pervade_contracts::agreements::Decider;
+use pervade_records::{DATABASE_FILE, Records};
 use pervade_tests::cluster::LocalCluster;
 use serde_json::{Value, json};
 use std::fs;
@@ -20,8 +21,9 @@ pub async fn run(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()
 
     // Once the agreement has left the bookmark, only the damage can give it another turn.
     let records = retailer.dir.join("data/agreements");
+    let read = |name: &str| eyre::Ok(Records::read_only(&records)?.get(name)?.unwrap_or_default());
     eventually(async || {
-        let bookmark: Value = serde_json::from_slice(&fs::read(records.join("bookmark.json"))?)?;
+        let bookmark: Value = serde_json::from_slice(&read("bookmark.json")?)?;
         let is_unfinished = bookmark["unfinished"].as_array().is_none_or(|ids| ids.contains(&json!(deal.id)));
         ensure!(bookmark["lastId"].as_u64() >= Some(deal.id) && !is_unfinished, "{bookmark}");
         Ok(())
@@ -31,15 +33,20 @@ pub async fn run(market: &Market, cluster: &mut LocalCluster) -> eyre::Result<()
     let expected = retailer.read(&bills).await?;
 
     let name = format!("{:x}/items", deal.offer.offer_hash());
-    let intact = fs::read(records.join(&name))?;
+    let intact = read(&name)?;
     cluster.stop(retailer.index).await?;
-    fs::write(records.join(&name), &intact[..intact.len() / 2])?;
+    // Free pages can have further copies, with which the node would not need the other party.
+    let mut database = fs::read(records.join(DATABASE_FILE))?;
+    while let Some(place) = database.windows(intact.len()).position(|part| part == intact) {
+        database[place] ^= 1;
+    }
+    fs::write(records.join(DATABASE_FILE), database)?;
     let damaged = format!("agreements/{name} is damaged");
     retailer.fails(&format!("backup damaged-backup --dir node{}", retailer.index), &damaged).await?;
 
     cluster.restart_in_place(retailer.index).await?;
     eventually(async || {
-        ensure!(fs::read(records.join(&name))? == intact, "the items are still damaged");
+        ensure!(read(&name)? == intact, "the items are still damaged");
         Ok(())
     })
     .await?;

@@ -262,7 +262,9 @@ async fn long_a_development_node_settles_prunes_only_afterward_and_keeps_its_inv
 
         let records = root.join("data/agreements");
         let backup = root.join("records");
-        ensure!(Command::new("cp").arg("-a").arg(&records).arg(&backup).status()?.success(), "no backup");
+        // The lock keeps the node from writing its database meanwhile.
+        let copied = Command::new("flock").arg(&records).args(["cp", "-a"]).arg(&records).arg(&backup).status()?;
+        ensure!(copied.success(), "no backup");
         deal.act(market.honest()[1], json!({ "kind": "recordPayment" })).await?;
 
         let last = market.north.height().await?;

@@ -1,6 +1,7 @@
 //! A node bills exactly the committed readings of public and private devices, or says what it lacks.
 pub(super) mod archive;
 mod corrected;
+mod erasure;
 mod invoices;
 mod life_cycle;
 mod market;
