@@ -1,4 +1,4 @@
-//! The benchmarks, which the programs `bench` and `load` run. `docs/development/benchmarks.md` has their results.
+//! The benchmarks, which the programs `bench` and `load` run. `docs/understand/performance.md` has their results.
 //!
 //! | Module | Measures |
 //! |---|---|
