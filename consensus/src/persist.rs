@@ -5,7 +5,7 @@ use bytes::Bytes;
 /// A batch of WAL records, with the new sign state if a signature is about to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Persist {
-    /// The height of the records. If the WAL holds another height, it is truncated first.
+    /// The height of the records. If the WAL holds another height, they replace its records.
     pub height: u64,
     /// The payloads of the records to append, in order. See [`crate::wal`].
     pub records: Vec<Bytes>,

@@ -2,12 +2,14 @@
 use super::CHAIN;
 use crate::{
     ConsensusFiles, FileStore, MemoryStore, MissingSignState, SplitMix64,
-    wal::{WAL_FILE, WAL_RECORD_BYTES_MAX, WalFile},
+    wal::{KEPT_BYTES_MAX, WAL_FILE, WAL_RECORD_BYTES_MAX, WalFile},
 };
 use alloy_primitives::hex;
 use bytes::Bytes;
 use proptest::prelude::*;
 use std::sync::{Arc, Mutex};
+
+const END_MARK_BYTES: u64 = 16;
 
 fn payloads(count: usize) -> Vec<Bytes> {
     (0..count).map(|index| Bytes::from(vec![index as u8; 40 * index + 1])).collect()
@@ -24,17 +26,37 @@ fn record_encoding_matches_specification() {
     let checksum = &hex::encode(alloy_primitives::keccak256(hex::decode(head.to_owned() + &first).unwrap()))[..32];
     let second = "00000001".to_owned() + "0000000000000102" + "00000001" + "64";
     let chained = alloy_primitives::keccak256(hex::decode(checksum.to_owned() + &second).unwrap());
-    assert_eq!(bytes, head.to_owned() + &first + checksum + &second + &hex::encode(chained)[..32]);
+    let end_mark = alloy_primitives::keccak256(&chained[..16]);
+    let records = first + checksum + &second + &hex::encode(chained)[..32];
+    assert_eq!(bytes, head.to_owned() + &records + &hex::encode(end_mark)[..32]);
 }
 
 #[test]
-fn new_height_truncates_wal() {
+fn new_height_overwrites_wal_and_keeps_its_length() {
     let mut store = MemoryStore::new();
     let (mut wal, _) = WalFile::open(&mut store).unwrap();
     wal.append(&mut store, 1, &payloads(5)).unwrap();
+    let length = store.read(WAL_FILE).unwrap().unwrap().len();
     wal.append(&mut store, 2, &payloads(2)).unwrap();
+    assert_eq!(store.read(WAL_FILE).unwrap().unwrap().len(), length);
     let (_, recovered) = WalFile::open(&mut store).unwrap();
     assert_eq!((recovered.height, recovered.records, recovered.torn_bytes), (2, payloads(2), 0));
+
+    // The header and the first record take 8 + 33 bytes, so this damages the second record.
+    assert!(store.flip_bit(WAL_FILE, 8 * 60));
+    let (_, recovered) = WalFile::open(&mut store).unwrap();
+    assert_eq!((recovered.records, recovered.torn_bytes), (payloads(1), length as u64 - 41));
+}
+
+#[test]
+fn new_height_releases_the_space_of_a_large_block() {
+    for length in [KEPT_BYTES_MAX, KEPT_BYTES_MAX + 1] {
+        let mut store = MemoryStore::new();
+        store.write(WAL_FILE, 0, &vec![1; length as usize]).unwrap();
+        let (mut wal, _) = WalFile::open(&mut store).unwrap();
+        wal.append(&mut store, 1, &payloads(1)).unwrap();
+        assert_eq!(store.read(WAL_FILE).unwrap().unwrap().len() as u64, KEPT_BYTES_MAX);
+    }
 }
 
 #[test]
@@ -43,7 +65,7 @@ fn appends_after_torn_tail() {
     let (mut wal, _) = WalFile::open(&mut store).unwrap();
     wal.append(&mut store, 1, &payloads(4)).unwrap();
     let length = store.read(WAL_FILE).unwrap().unwrap().len();
-    store.truncate(WAL_FILE, length as u64 - 5).unwrap();
+    store.truncate(WAL_FILE, length as u64 - END_MARK_BYTES - 5).unwrap();
     let (mut wal, recovered) = WalFile::open(&mut store).unwrap();
     assert_eq!(recovered.records, payloads(3));
     assert!(recovered.torn_bytes > 0 && !recovered.is_corrupt);

@@ -1,6 +1,7 @@
 //! The on-disk format of the WAL.
 //!
-//! The WAL is a single file that is truncated at each new height. Integers are big-endian:
+//! The WAL is a single file that is overwritten at each new height. It keeps its length, so that a sync writes only
+//! data, and does not wait for the file system's journal. Integers are big-endian:
 //!
 //! ```text
 //! offset  bytes  content
@@ -12,10 +13,11 @@
 //!                  +16      n   payload: see the `entry` module
 //!                  +16+n    16  first half of keccak256(previous checksum, bytes 0 to 16+n of this record);
 //!                               the first record uses "PVCLOG01" as the previous checksum
+//! ...     16     end mark: first half of keccak256(last checksum), which the next record overwrites
 //! ```
 //!
-//! The checksums are chained, so stale records that survive a lost truncation are never mistaken for new ones. Recovery
-//! stops at the first record that has a bad checksum, another height or the wrong sequence number.
+//! The checksums are chained, so stale records are never mistaken for new ones. Recovery stops at the first record that
+//! has a bad checksum, another height or the wrong sequence number. The end mark tells stale bytes from a torn record.
 //!
 //! The sign state records how many WAL records its signature depends on. If at least that many are intact, the
 //! remaining bytes are a *torn tail*: no sent message depends on them, and the next append truncates them. If fewer are
@@ -38,6 +40,8 @@ pub const WAL_RECORD_BYTES_MAX: usize = params::BLOCK_BODY_BYTES_MAX + 1024;
 const MAGIC: &[u8; 8] = b"PVCLOG01";
 const HEADER_BYTES: usize = 16;
 const CHECKSUM_BYTES: usize = 16;
+/// The length to which a longer file is cut at a new height. It fits a round of votes of the largest validator set.
+pub(crate) const KEPT_BYTES_MAX: u64 = 64 << 10;
 
 /// The contents of the WAL after recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -46,7 +50,7 @@ pub struct RecoveredWal {
     pub height: u64,
     /// The payloads of the intact records.
     pub records: Vec<Bytes>,
-    /// The number of bytes after the last intact record.
+    /// The number of bytes after the last intact record, or 0 if the end mark follows that record.
     pub torn_bytes: u64,
     /// Whether records that a signature depends on are missing.
     pub is_corrupt: bool,
@@ -99,14 +103,17 @@ impl WalFile {
                 at = end;
             }
         }
-        recovered.torn_bytes = content.len().saturating_sub(at) as u64;
+        let tail = content.get(at..).unwrap_or_default();
+        if !tail.starts_with(&end_mark(&chain)) {
+            recovered.torn_bytes = tail.len() as u64;
+        }
         let records = u32::try_from(recovered.records.len()).unwrap_or(u32::MAX);
-        let is_dirty = recovered.torn_bytes > 0;
+        let is_dirty = !tail.is_empty();
         let file = Self { height: recovered.height, records, bytes: at as u64, chain, is_dirty };
         Ok((file, recovered))
     }
 
-    /// Appends records without syncing. The first append at a new height truncates the file.
+    /// Appends records without syncing. The first append at a new height starts over.
     ///
     /// # Errors
     /// Returns [`ConsensusError::File`] if I/O fails.
@@ -115,7 +122,8 @@ impl WalFile {
             return Ok(());
         }
         if height != self.height {
-            *self = Self { height, records: 0, bytes: 0, chain: MAGIC.to_vec(), is_dirty: true };
+            store.truncate(WAL_FILE, KEPT_BYTES_MAX).map_err(file_error(WAL_FILE, "truncate"))?;
+            *self = Self { height, records: 0, bytes: 0, chain: MAGIC.to_vec(), is_dirty: false };
         }
         if self.is_dirty {
             store.truncate(WAL_FILE, self.bytes).map_err(file_error(WAL_FILE, "truncate"))?;
@@ -126,8 +134,10 @@ impl WalFile {
             append_record(&mut batch, height, self.records, payload, &mut self.chain);
             self.records = self.records.saturating_add(1);
         }
+        let end = self.bytes.saturating_add(batch.len() as u64);
+        batch.extend(end_mark(&self.chain));
         store.write(WAL_FILE, self.bytes, &batch).map_err(file_error(WAL_FILE, "write"))?;
-        self.bytes = self.bytes.saturating_add(batch.len() as u64);
+        self.bytes = end;
         Ok(())
     }
 
@@ -148,6 +158,10 @@ fn append_record(batch: &mut Vec<u8>, height: u64, number: u32, payload: &[u8], 
     batch.extend(payload);
     *chain = checksum(chain, batch.get(start..).unwrap_or_default());
     batch.extend(chain.iter());
+}
+
+fn end_mark(chain: &[u8]) -> Vec<u8> {
+    checksum(chain, &[])
 }
 
 fn checksum(chain: &[u8], record: &[u8]) -> Vec<u8> {

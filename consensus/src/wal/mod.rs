@@ -6,6 +6,8 @@ mod journal;
 mod locked;
 
 pub(crate) use entry::{BlockValidity, WalEntry, timeout_step};
+#[cfg(test)]
+pub(crate) use file::KEPT_BYTES_MAX;
 pub use file::{RecoveredWal, WAL_FILE, WAL_RECORD_BYTES_MAX, WalFile};
 pub(crate) use journal::WalBuffer;
 pub use locked::LockedBlock;
