@@ -19,6 +19,7 @@ use crate::{
     overlay::Tip,
     recent::RecentBlock,
     seal::{put_seal, validator_change},
+    writer::BlockPace,
 };
 use alloy_primitives::{B256, Bytes};
 use crossbeam_channel::TrySendError;
@@ -63,6 +64,7 @@ pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], s
 /// Publishes a written block as the head.
 fn publish(store: &Store, committing: &mut CommitState, executed: &ExecutedBlock) {
     let number = executed.block.number();
+    let pace = BlockPace::of(&executed.block, &store.head());
     store.recent.insert(RecentBlock::new(executed));
     store.nodes.insert_update(&executed.state);
     store.values.apply(&executed.state);
@@ -72,7 +74,7 @@ fn publish(store: &Store, committing: &mut CommitState, executed: &ExecutedBlock
     }
     store.observations.lag.lock().on_commit(number, std::time::Instant::now());
     store.heads.set(number);
-    store.queue.push(executed.state.clone());
+    store.queue.push(executed.state.clone(), pace);
     committing.subscribers.retain(|subscriber| match subscriber.try_send(executed.clone()) {
         Ok(()) => true,
         Err(TrySendError::Full(_)) => {

@@ -26,7 +26,7 @@ use crate::{
     seal::Seals,
     snapshot::StateExport,
     unwind::Unwinder,
-    writer::BackgroundWriter,
+    writer::{BackgroundWriter, BlockPace},
 };
 use alloy_consensus::Header;
 use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
@@ -319,7 +319,7 @@ impl Storage {
         store.values.apply(&executed.state);
         *store.tip.write() = Arc::new(store.tip().with_state(tip.head.clone(), executed.state.clone()));
         if !store.database.is_read_only() {
-            store.queue.push(executed.state);
+            store.queue.push(executed.state, BlockPace::Busy);
         }
         Ok(())
     }
@@ -1109,7 +1109,7 @@ mod tests {
     fn waiting_for_the_background_writer_fails_when_storage_stops() {
         let (_dir, storage) = storage();
         storage.pause_background_writer(true);
-        storage.store().queue.push(Arc::default());
+        storage.store().queue.push(Arc::default(), BlockPace::Busy);
         let waiting = storage.clone();
         let waiter = std::thread::spawn(move || waiting.sync());
         storage.store().database.fail("the disk is gone".into());

@@ -10,8 +10,8 @@
 //! Consecutive blocks tend to change the same accounts and upper trie nodes. The writer therefore groups blocks, and
 //! writes only the final value of each key as its current record. Until then, reads are served from the layers.
 use crate::{
-    StateUpdate, StorageError, codec::key::block_key, codec::meta, columns::Column, directory::Store, history,
-    old_blocks,
+    RecoveredBlock, StateUpdate, StorageError, codec::key::block_key, codec::meta, columns::Column, directory::Store,
+    history, old_blocks,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
@@ -33,6 +33,8 @@ pub(crate) const GROUP_BYTES_MAX: usize = 16 << 20;
 /// The time to wait for another block before writing a partial group. Chains with a shorter block period always write
 /// full groups.
 const GROUP_WAIT_MS: u64 = 1_500;
+/// The same if all pending blocks are idle. It exceeds the default period of empty blocks, so that they share a group.
+const IDLE_GROUP_WAIT_MS: u64 = 15_000;
 /// The number of blocks whose history is pruned per written block. It exceeds one so that pruning catches up with a
 /// shortened window.
 const PRUNED_BLOCKS_PER_BLOCK: usize = 4;
@@ -52,8 +54,33 @@ struct QueueState {
     bytes: usize,
     /// The number of threads blocked on the writer. While there are any, it does not wait for a full group.
     waiting: usize,
+    /// Whether the queue has had a block that is not idle since it was last empty.
+    is_busy: bool,
     closing: bool,
     paused: bool,
+}
+
+impl QueueState {
+    const fn group_wait(&self) -> Duration {
+        Duration::from_millis(if self.is_busy { GROUP_WAIT_MS } else { IDLE_GROUP_WAIT_MS })
+    }
+}
+
+/// Whether a block only keeps an idle chain going.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BlockPace {
+    /// The block has no transactions, and comes too late to share a group with its parent.
+    Idle,
+    Busy,
+}
+
+impl BlockPace {
+    pub(crate) fn of(block: &RecoveredBlock, parent: &RecoveredBlock) -> Self {
+        let pause_ms = block.header().timestamp.saturating_sub(parent.header().timestamp).saturating_mul(1_000);
+        // A node can serve no snapshot until it has written the state of the first block.
+        let is_idle = block.senders.is_empty() && pause_ms > GROUP_WAIT_MS && parent.number() > 0;
+        if is_idle { Self::Idle } else { Self::Busy }
+    }
 }
 
 impl WriteQueue {
@@ -62,8 +89,9 @@ impl WriteQueue {
         Self { manual: true, ..Self::default() }
     }
 
-    pub(crate) fn push(&self, update: Arc<StateUpdate>) {
+    pub(crate) fn push(&self, update: Arc<StateUpdate>, pace: BlockPace) {
         let mut state = self.state.lock();
+        state.is_busy = pace == BlockPace::Busy || (state.is_busy && !state.pending.is_empty());
         state.bytes = state.bytes.saturating_add(update.bytes());
         state.pending.push_back(update);
         metrics::gauge!("pervade_storage_unwritten_blocks").set(state.pending.len() as f64);
@@ -126,7 +154,8 @@ impl WriteQueue {
             let urgent = state.closing || state.waiting > 0;
             let full = state.pending.len() >= GROUP_BLOCKS_MAX || state.bytes >= GROUP_BYTES_MAX;
             if !urgent && !full {
-                let more = self.changed.wait_for(&mut state, Duration::from_millis(GROUP_WAIT_MS));
+                let wait = state.group_wait();
+                let more = self.changed.wait_for(&mut state, wait);
                 if !more.timed_out() || state.paused {
                     continue;
                 }
@@ -249,4 +278,34 @@ fn write(store: &Store, group: &[Arc<StateUpdate>], prune_from: &mut u64) -> Res
     let mut tip = store.tip.write();
     *tip = Arc::new(tip.without_written(number));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Block;
+    use alloy_primitives::{Address, B256};
+
+    fn block(timestamp: u64, transactions: usize) -> RecoveredBlock {
+        let mut block = Block::default();
+        block.header.number = 1;
+        block.header.timestamp = timestamp;
+        RecoveredBlock { hash: B256::ZERO, block, senders: vec![Address::ZERO; transactions] }
+    }
+
+    #[test]
+    fn only_idle_blocks_wait_for_the_next_empty_block() {
+        let queue = WriteQueue::default();
+        let wait_ms_after = |seconds, transactions| {
+            queue.push(Arc::default(), BlockPace::of(&block(seconds, transactions), &block(0, 0)));
+            queue.state.lock().group_wait().as_millis() as u64
+        };
+        assert_eq!(wait_ms_after(10, 0), IDLE_GROUP_WAIT_MS);
+        assert_eq!(wait_ms_after(10, 1), GROUP_WAIT_MS);
+        assert_eq!(wait_ms_after(10, 0), GROUP_WAIT_MS, "the block with a transaction is still pending");
+
+        queue.written(&[Arc::default(), Arc::default(), Arc::default()]);
+        assert_eq!(wait_ms_after(2, 0), IDLE_GROUP_WAIT_MS);
+        assert_eq!(wait_ms_after(1, 0), GROUP_WAIT_MS);
+    }
 }
