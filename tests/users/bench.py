@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "kit"))
+from disk import disk
 from network import Network, progress
 from office import office
 from parts import backlog, billing, control, escrow, keys, private, public, watching
@@ -28,10 +29,13 @@ DEFAULT_PARTS = {
 PARTS = DEFAULT_PARTS | {
     "urgent": partial(control, is_urgent=True),
     "month": partial(billing, devices=10_000, days=30, readings=96),
+    "disk-small": partial(disk, devices=30, rate=0.5, seconds=600),
+    "disk-medium": partial(disk, devices=600, rate=10, seconds=120),
+    "disk-large": partial(disk, devices=100_000, rate=1_667, seconds=300),
     **{part.__name__: part for part in (keys, private, billing, backlog, escrow, watching, utility, carrier, office)},
 }
 # The parts that take so long that they run once per binary.
-LONG_PARTS = ["rush", "utility", "carrier", "month", "office"]
+LONG_PARTS = ["rush", "utility", "carrier", "month", "office", "disk-small", "disk-medium", "disk-large"]
 SIZES = {
     "devices": "number of devices",
     "seconds": "duration of the load",

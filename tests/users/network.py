@@ -140,13 +140,13 @@ class Mqtt:
 
 
 class Network:
-    def __init__(self, scope, binary, validators, senders=()):
+    def __init__(self, scope, binary, validators, senders=(), block_period_ms=200):
         """Starts the validators. `senders` are further funded accounts, which the members own in turn."""
         self.scope, self.binary, self.signer = scope, binary, InsecureSigner("secp256k1")
         self.rpc_port, self.nodes, self.api_keys, self.gateway, self.sent = port_range(validators), [], [""], None, 0
         self.metrics_ports = [free_port() for _ in range(validators + 1)]
         self.cli(f"testnet init --dir . --validators {validators} --port {port_range(validators)} "
-                 f"--http.port {self.rpc_port}")
+                 f"--http.port {self.rpc_port} --block-period-ms {block_period_ms}")
         genesis = json.loads((scope.path / "genesis.json").read_text())
         members = genesis["config"]["pervade"]["members"]
         for member, account in zip(members, ACCOUNTS):
