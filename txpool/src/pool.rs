@@ -37,6 +37,8 @@ pub struct TxPool {
 }
 
 struct PoolInner {
+    /// The journal. It is dropped first, because it then reads `state` for its last rewrite.
+    journal: Journal,
     state: Arc<Mutex<PoolState>>,
     chain: Box<dyn PoolChain>,
     senders: SenderCache,
@@ -47,7 +49,6 @@ struct PoolInner {
     /// Like `includable`, but only if an urgent transaction may have become includable.
     urgent: Notify,
     expired_at: Mutex<Instant>,
-    journal: Journal,
     /// The quarantine, unless the pool is in memory.
     quarantine: Option<Quarantine>,
 }

@@ -19,8 +19,6 @@ use tracing::{info, warn};
 const PREALLOCATION_BYTES: usize = 4 * 1024 * 1024;
 /// The approximate size of each record in a rewritten file.
 const REWRITE_RECORD_BYTES: usize = 1024 * 1024;
-/// The file size below which the journal is never rewritten.
-const REWRITE_BYTES_MIN: u64 = 16 * 1024 * 1024;
 
 /// A journal entry, which is either a transaction or a drop notice.
 #[derive(Debug, Clone, Copy)]
@@ -161,11 +159,11 @@ impl JournalFile {
         Self { file, ..self }
     }
 
-    /// Returns whether the file is large and more than half of it is obsolete. `live_bytes` is the encoded size of the
-    /// `live_count` transactions that are still pooled.
-    pub(crate) fn is_mostly_obsolete(&self, live_bytes: usize, live_count: usize) -> bool {
+    /// Returns whether the records exceed `bytes_min` and more than half of them is obsolete. `live_bytes` is the encoded
+    /// size of the `live_count` transactions that are still pooled.
+    pub(crate) fn is_mostly_obsolete(&self, live_bytes: usize, live_count: usize, bytes_min: u64) -> bool {
         let live = live_bytes.saturating_add(live_count.saturating_mul(ENTRY_HEADER_BYTES)) as u64;
-        self.end > REWRITE_BYTES_MIN && self.end > live.saturating_mul(2)
+        self.end > bytes_min && self.end > live.saturating_mul(2)
     }
 }
 

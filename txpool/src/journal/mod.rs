@@ -32,7 +32,8 @@
 //! Space is preallocated in large steps, which makes a sync about three times faster because the file size does not
 //! change. The file is append-only. Included transactions are recognized by their nonces, and any other removal is
 //! recorded as a drop notice so that the transaction is not restored. When most entries are obsolete, the live
-//! transactions are written to a new file that atomically replaces the old one.
+//! transactions are written to a new file that atomically replaces the old one. A pool that closes does that at a much
+//! smaller size, so that the next start has little to read.
 mod file;
 mod format;
 mod memory;

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::watch;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 /// The record size, in entries, that indicates a burst. The next record then waits for more entries to share its sync.
 const BUSY_TRANSACTIONS: u32 = 8;
@@ -22,6 +22,11 @@ const GATHER_MAX: Duration = Duration::from_millis(3);
 /// The time that a record waits if it only contains gossiped transactions. The node that acknowledged them has already
 /// synced them, so they usually share the sync of a later client's transaction.
 const GOSSIP_GATHER_MAX: Duration = Duration::from_millis(500);
+
+/// The size up to which a running pool does not rewrite its journal.
+const REWRITE_BYTES_MIN: u64 = 16 << 20;
+/// The same for a pool that closes. The next start would decode and validate every included transaction again.
+const CLOSING_REWRITE_BYTES_MIN: u64 = 256 << 10;
 
 /// The sync urgency of a journal entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -184,9 +189,12 @@ impl JournalWorker {
             if result.is_ok() {
                 self.progress.send_modify(|progress| progress.synced = ticket);
             }
-            if let Err(error) = result.and_then(|()| self.rewrite_if_mostly_obsolete()) {
+            if let Err(error) = result.and_then(|()| self.rewrite_if_mostly_obsolete(REWRITE_BYTES_MIN)) {
                 return self.fail(error);
             }
+        }
+        if let Err(error) = self.rewrite_if_mostly_obsolete(CLOSING_REWRITE_BYTES_MIN) {
+            warn!(%error, "failed to shorten the transaction journal");
         }
     }
 
@@ -222,10 +230,10 @@ impl JournalWorker {
     ///
     /// No acknowledged transaction is lost, because each is either still pooled or was included in a durable block,
     /// replaced, evicted or rejected. Entries that are queued for the next record may be written twice.
-    fn rewrite_if_mostly_obsolete(&mut self) -> Result<(), PoolError> {
+    fn rewrite_if_mostly_obsolete(&mut self, bytes_min: u64) -> Result<(), PoolError> {
         let Some(live) = self.live.upgrade() else { return Ok(()) };
         let (bytes, count) = live.size();
-        if !self.file.is_mostly_obsolete(bytes, count) {
+        if !self.file.is_mostly_obsolete(bytes, count, bytes_min) {
             return Ok(());
         }
         let all = live.all();

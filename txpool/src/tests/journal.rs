@@ -162,7 +162,7 @@ fn rewrite_keeps_live_transactions_and_ignores_incomplete_files() {
     fs::write(path.with_extension("new"), b"unfinished").unwrap();
     assert_eq!(read(&path).unwrap(), expected);
     assert!(!path.with_extension("new").exists());
-    assert!(!file.is_mostly_obsolete(0, 0));
+    assert!(!file.is_mostly_obsolete(0, 0, 1 << 20));
 }
 
 #[test]

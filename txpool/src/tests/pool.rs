@@ -83,6 +83,26 @@ async fn dropped_transactions_are_not_restored_unless_resubmitted() {
 }
 
 #[tokio::test]
+async fn closing_leaves_only_live_transactions_in_a_large_journal() {
+    // The journal is rewritten above 256 KiB. Until then, each removal adds a notice to its entries.
+    for (large, expected_entries) in [(2, 1 + 2 + 2), (3, 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let pool = open(dir.path(), &Accounts::default()).unwrap();
+        let live = pool.submit(encoded(0, transfer(0, 5, 5))).await.unwrap();
+        for index in 1..=large {
+            let transaction = TxEip1559 { input: vec![0; 100_000].into(), gas_limit: 1_100_000, ..transfer(0, 5, 5) };
+            pool.remove(&[pool.submit(encoded(index, transaction)).await.unwrap()]);
+        }
+        drop(pool);
+
+        let mut entries = 0;
+        JournalFile::open(&dir.path().join("transactions.journal"), &mut |_| entries += 1).unwrap();
+        assert_eq!(entries, expected_entries);
+        assert!(open(dir.path(), &Accounts::default()).unwrap().get(&live).is_some());
+    }
+}
+
+#[tokio::test]
 async fn rejections_use_geth_messages_and_leave_the_pool_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let pool = open(dir.path(), &Accounts::default()).unwrap();
