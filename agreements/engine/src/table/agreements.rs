@@ -7,7 +7,6 @@ use super::{
 };
 use crate::{Agreements, Viewer, error::Result};
 use pervade_rpc_types::{AgreementFilter, AgreementOrder, AgreementPage, AgreementSummary, PaymentStatus};
-use std::sync::Arc;
 
 /// Returns a page of the agreements that match a filter.
 pub fn list_agreements(engine: &Agreements, viewer: &Viewer, filter: &AgreementFilter) -> Result<AgreementPage> {
@@ -19,7 +18,7 @@ fn page(selection: &Selection<'_>, Rows { rows, omitted, now }: Rows<'_>) -> Res
     let filter = selection.filter;
     let mut found = Vec::new();
     let mut totals = Totals::default();
-    for row in rows.values().map(Arc::as_ref) {
+    for row in rows.naming(selection.accounts()) {
         let view = row.view(selection.has_private_role);
         if selection.admits(row, view, now)
             && (view.is_held || !filter.is_held)
@@ -32,7 +31,7 @@ fn page(selection: &Selection<'_>, Rows { rows, omitted, now }: Rows<'_>) -> Res
     }
 
     let count = found.len() as u64;
-    let after = position_after(filter, |id| rows.get(&id).map(|row| position(selection, row)))?;
+    let after = position_after(filter, |id| rows.all.get(&id).map(|row| position(selection, row)))?;
     let (shown, next) = Paging::of(filter).page(found, after);
     let summary = |row: &Row| row.summary(row.view(selection.has_private_role), selection.waits(row, now), now);
     let agreements = shown.into_iter().map(summary);

@@ -13,7 +13,7 @@ use crate::{
 };
 use pervade_contracts::agreements::{AMENDMENTS_MAX, PAYEES_MAX, PERIODS_MAX};
 use pervade_rpc_types::{AgreementFilter, AgreementOrder, BillPage, BillSummary, NamedAccount};
-use std::{slice, sync::Arc};
+use std::slice;
 
 /// The number of cursors of one agreement: one for each payee in each period and each amendment.
 const CURSORS_PER_AGREEMENT: u64 = ((PERIODS_MAX + AMENDMENTS_MAX + 1) * PAYEES_MAX) as u64;
@@ -32,7 +32,7 @@ fn page(engine: &Agreements, selection: &Selection<'_>, Rows { rows, omitted, no
     let filter = selection.filter;
     let mut found = Vec::new();
     let mut totals = Totals::default();
-    for row in rows.values().map(Arc::as_ref) {
+    for row in rows.naming(selection.accounts()) {
         let view = row.view(selection.has_private_role);
         if view.bills.is_empty() || !selection.admits(row, view, now) {
             continue;
@@ -53,7 +53,7 @@ fn page(engine: &Agreements, selection: &Selection<'_>, Rows { rows, omitted, no
 
     let count = found.len() as u64;
     let after = position_after(filter, |cursor| {
-        let row = rows.get(&(cursor / CURSORS_PER_AGREEMENT))?.as_ref();
+        let row = rows.all.get(&(cursor / CURSORS_PER_AGREEMENT))?.as_ref();
         let mut entries = row.view(selection.has_private_role).bills.iter().map(|bill| Entry { row, bill });
         entries.find(|entry| entry.cursor() == cursor).map(|entry| entry.position(selection))
     })?;

@@ -73,7 +73,7 @@ fn during(engine: &Agreements, correction: &CorrectionRecord) -> Result<Vec<Arc<
     let times_ms = &correction.range.times_ms;
     let overlaps = |row: &&Arc<Row>| row.start(None) <= times_ms.end / 1_000 && times_ms.start / 1_000 <= row.end(None);
     // A damaged record hides only the items of its row, so it must not fail the queries of readings.
-    match Table::read(engine, None, false, |table| Ok(table.rows.values().filter(overlaps).cloned().collect())) {
+    match Table::read(engine, None, false, |table| Ok(table.rows.all.values().filter(overlaps).cloned().collect())) {
         // The readers of corrections try again after this kind of error.
         Err(error @ (AgreementError::Loading { .. } | AgreementError::Timeout)) => Err(internal(error)),
         rows => rows,

@@ -80,7 +80,7 @@ pub(crate) struct Table {
 
 /// The rows that a query searches.
 struct Rows<'a> {
-    rows: &'a BTreeMap<u64, Arc<Row>>,
+    rows: &'a BoundedRows,
     /// The number of agreements without a row, or whose row is incomplete because reading it has timed out.
     omitted: u64,
     /// About the time of the next block, in Unix seconds.
@@ -124,7 +124,8 @@ impl Table {
     ) -> Result<T> {
         if let Some(id) = only {
             let agreement = Agreement::load(engine, id)?;
-            let rows = BTreeMap::from([(id, Arc::new(Row::read(engine, &agreement, has_private_role)?))]);
+            let mut rows = BoundedRows::default();
+            rows.insert(Arc::new(Row::read(engine, &agreement, has_private_role)?), usize::MAX);
             return query(Rows { rows: &rows, omitted: 0, now: agreement.now() });
         }
 
@@ -147,7 +148,7 @@ impl Table {
         let omitted = state.count.saturating_sub((state.rows.all.len() - partial) as u64);
         let time = header(engine.storage(), engine.storage().latest_view().number())?.timestamp;
         let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().max(time);
-        query(Rows { rows: &state.rows.all, omitted, now })
+        query(Rows { rows: &state.rows, omitted, now })
     }
 }
 
@@ -289,6 +290,8 @@ impl TableState {
 struct BoundedRows {
     all: BTreeMap<u64, Arc<Row>>,
     ranks: BTreeSet<(row::Rank, u64)>,
+    /// The IDs of the rows that name each account.
+    by_account: BTreeSet<(Address, u64)>,
     bytes: usize,
 }
 
@@ -297,6 +300,7 @@ impl BoundedRows {
     fn insert(&mut self, row: Arc<Row>, bytes_max: usize) {
         self.bytes += row.bytes();
         self.ranks.insert((row.rank, row.id));
+        self.by_account.extend(row.named_accounts().map(|account| (account, row.id)));
         self.all.insert(row.id, row);
         while self.bytes > bytes_max
             && let Some((_, id)) = self.ranks.first().copied()
@@ -309,7 +313,18 @@ impl BoundedRows {
         if let Some(row) = self.all.remove(&id) {
             self.bytes -= row.bytes();
             self.ranks.remove(&(row.rank, id));
+            for account in row.named_accounts() {
+                self.by_account.remove(&(account, id));
+            }
         }
+    }
+
+    /// Returns the rows that name one of two accounts, or else all, by ascending ID.
+    fn naming(&self, accounts: Option<[Address; 2]>) -> Vec<&Row> {
+        let Some(accounts) = accounts else { return self.all.values().map(Arc::as_ref).collect() };
+        let listed = accounts.into_iter().flat_map(|account| self.by_account.range((account, 0)..=(account, u64::MAX)));
+        let ids = BTreeSet::from_iter(listed.map(|(_, id)| id));
+        ids.into_iter().filter_map(|id| self.all.get(id)).map(Arc::as_ref).collect()
     }
 }
 
@@ -331,5 +346,22 @@ mod tests {
         assert_eq!(kept(4 * size), [1, 2, 3, 4]);
         assert_eq!(kept(4 * size - 1), [1, 2, 4]);
         assert_eq!(kept(size), [1]);
+    }
+
+    #[test]
+    fn a_list_for_an_account_reads_only_its_rows() {
+        let [first, second, third] = [1, 2, 3].map(Address::repeat_byte);
+        let mut rows = BoundedRows::default();
+        for (accounts, id) in [vec![first], vec![first, second], vec![third]].into_iter().zip(1..) {
+            let mut row = Row::blank(id, Rank::Open);
+            row.accounts = accounts;
+            rows.insert(Arc::new(row), usize::MAX);
+        }
+        let ids = |accounts| Vec::from_iter(rows.naming(accounts).iter().map(|row| row.id));
+        assert_eq!(ids(Some([second, first])), [1, 2]);
+        assert_eq!(ids(None), [1, 2, 3]);
+
+        (1..=3).for_each(|id| rows.remove(id));
+        assert!(rows.by_account.is_empty());
     }
 }

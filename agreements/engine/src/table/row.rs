@@ -188,6 +188,12 @@ impl Row {
         end.or(self.boundaries.last()).copied().unwrap_or_default()
     }
 
+    /// Returns the accounts by which a filter can select the row. Some of them repeat.
+    pub(super) fn named_accounts(&self) -> impl Iterator<Item = Address> {
+        let parties = self.payees.iter().chain([&self.supplier, &self.customer]).map(|party| party.address);
+        parties.chain(self.accounts.iter().copied())
+    }
+
     /// Returns whether the row can change if the policy or the membership of one of these accounts does.
     pub(super) fn depends_on(&self, accounts: &BTreeSet<Address>) -> bool {
         let mut named = self.payees.iter().chain([&self.supplier, &self.customer]);

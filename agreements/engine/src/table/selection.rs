@@ -122,6 +122,11 @@ impl<'a> Selection<'a> {
         })
     }
 
+    /// Returns the filter's account and its company, one of which every admitted row names.
+    pub(super) fn accounts(&self) -> Option<[Address; 2]> {
+        self.member.as_ref().map(|member| [member.signer.account, member.signer.party])
+    }
+
     /// Returns whether an agreement meets the conditions other than the search, the payment and the held amount.
     pub(super) fn admits(&self, row: &Row, view: &View, now: u64) -> bool {
         let filter = self.filter;

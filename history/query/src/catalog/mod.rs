@@ -14,6 +14,7 @@ mod private;
 mod query;
 mod retired;
 mod rows;
+mod sketch;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ use super::{
     map::{self, Bounds, Cluster, Grid},
     private,
     rows::{self, Counts, Order, Selection, SortKey},
+    sketch::Sketch,
     table::{Catalog, CatalogEntry, Status},
     values::{LatestValue, Position, ValueJson},
 };
@@ -269,13 +270,15 @@ pub fn fleets(
     }
 
     let catalog = read(shared)?;
-    let found: Vec<_> = catalog.entries().iter().chain(private_fleets.entries()).filter(is_listed).collect();
+    let public_fleets = catalog.candidates(Sketch::of_text(&selection.text).of_fleet());
+    let found: Vec<_> = public_fleets.chain(private_fleets.entries()).filter(is_listed).collect();
     let total = found.len();
     let page = rows::sorted_range(found, query.range(), |one, other| rows::by_name(one, other));
 
     let mut counts: B256Map<Counts> = page.iter().map(|fleet| (fleet.thing, Counts::default())).collect();
     counts.extend(private_counts);
-    for entry in catalog.entries().iter().filter(|entry| instances.covers(entry) && instances.accepts_state(entry)) {
+    let counted: &[CatalogEntry] = if page.is_empty() { &[] } else { catalog.entries() };
+    for entry in counted.iter().filter(|entry| instances.covers(entry) && instances.accepts_state(entry)) {
         if let Some(counts) = entry.registration.fleet.and_then(|fleet| counts.get_mut(&fleet)) {
             counts.add(entry, instances.recent_ms);
         }

@@ -1,6 +1,7 @@
 //! Filters, counts and sorts the things of the catalog.
 use super::{
     map::Bounds,
+    sketch::Sketch,
     table::{Catalog, CatalogEntry, Status},
     values::Reading,
 };
@@ -173,7 +174,9 @@ pub(super) struct Rows<'a> {
 pub(super) fn rows<'a>(catalog: &'a Catalog, selection: &Selection, order: &Order, range: Range<usize>) -> Rows<'a> {
     let mut counts = Counts::default();
     let mut found = Vec::new();
-    for entry in catalog.entries().iter().filter(|entry| selection.covers(entry)) {
+    let only = selection.thing.and_then(|thing| catalog.get(&thing));
+    let searched = selection.thing.is_none().then(|| catalog.candidates(Sketch::of_text(&selection.text)));
+    for entry in searched.into_iter().flatten().chain(only).filter(|entry| selection.covers(entry)) {
         counts.add(entry, selection.recent_ms);
         if selection.accepts_state(entry) {
             found.push(order.keyed(entry, selection.recent_ms));

@@ -2,6 +2,7 @@
 use super::{
     ALARMS_MAX, THINGS_MAX,
     alarms::{Alarm, AlarmKey, AlarmKind, Alarms},
+    sketch::Sketch,
     values::{LatestValue, LatestValues},
 };
 use alloy_primitives::{
@@ -90,6 +91,8 @@ fn natural_order(text: &str) -> Box<[u8]> {
 pub(super) struct Catalog {
     /// The entries in no particular order. A scan of a vector is several times faster than one of a map.
     entries: Vec<CatalogEntry>,
+    /// The sketch of each entry, in the same order.
+    sketches: Vec<Sketch>,
     places: B256Map<usize>,
     /// The retired things that have alarms, without their values.
     retired: B256Map<CatalogEntry>,
@@ -109,12 +112,18 @@ impl Default for Catalog {
 
 impl Catalog {
     pub(super) fn new(things_max: usize, alarms: Alarms) -> Self {
-        let (entries, places, retired) = Default::default();
-        Self { entries, places, retired, things_max, alarms, is_loading: true, is_truncated: false }
+        let (entries, sketches, places, retired) = Default::default();
+        Self { entries, sketches, places, retired, things_max, alarms, is_loading: true, is_truncated: false }
     }
 
     pub(super) fn entries(&self) -> &[CatalogEntry] {
         &self.entries
+    }
+
+    /// Returns the entries that can match a search. The caller must still check each one.
+    pub(super) fn candidates(&self, wanted: Sketch) -> impl Iterator<Item = &CatalogEntry> {
+        let all = self.sketches.iter().zip(&self.entries);
+        all.filter(move |(sketch, _)| sketch.covers(wanted)).map(|(_, entry)| entry)
     }
 
     pub(super) fn get(&self, thing: &B256) -> Option<&CatalogEntry> {
@@ -140,9 +149,13 @@ impl Catalog {
             self.places.insert(thing, self.entries.len());
             let has_alarms = self.retired.remove(&thing).is_some();
             self.entries.push(CatalogEntry { thing, has_alarms, ..CatalogEntry::default() });
+            self.sketches.push(Sketch::default());
         }
-        if let Some(entry) = self.get_mut(&thing) {
+        if let Some(&place) = self.places.get(&thing) {
+            let entry = &mut self.entries[place];
             entry.register(registration);
+            let sketch = Sketch::of_text(&entry.search);
+            self.sketches[place] = if entry.registration.is_fleet { sketch.of_fleet() } else { sketch };
         }
     }
 
@@ -163,6 +176,7 @@ impl Catalog {
         self.alarms.open_of_thing(*thing).into_iter().for_each(|key| self.clear(key));
         let Some(place) = self.places.remove(thing) else { return };
         let removed = self.entries.swap_remove(place);
+        self.sketches.swap_remove(place);
         if let Some(moved) = self.entries.get(place) {
             self.places.insert(moved.thing, place);
         }

@@ -5,6 +5,7 @@ use super::{
     map::{Bounds, CELLS_MAX, Grid, markers},
     query::{CatalogQuery, PAGE_MAX, alarm_page},
     rows::{Order, Selection, SortKey, rows},
+    sketch::Sketch,
     table::{Catalog, Registration, Status},
     values::{Column, LatestValue, LatestValues, Reading, to_float},
 };
@@ -214,4 +215,18 @@ fn list_of_alarms_says_from_which_block_it_is_complete() {
     catalog.alarms.omit_before(25);
     catalog.raise(alarm(0, AlarmKind::Threshold, 40));
     assert_eq!(oldest_block(&catalog), Some(25), "forgetting the alarm of block 20 does not fill the later gap");
+}
+
+#[test]
+fn search_reads_only_the_entries_that_can_match() {
+    let mut catalog = trucks(Catalog::default(), 100);
+    catalog.put(name(100), Registration { id: "Boiler-{{N}}".into(), is_fleet: true, ..Default::default() });
+    catalog.put(name(7), Registration { id: "Boiler-7".into(), ..Default::default() });
+    // The last entry moves to the place of the removed one.
+    catalog.remove(&name(0));
+
+    let candidates = |wanted| Vec::from_iter(catalog.candidates(wanted).map(|entry| entry.thing));
+    assert_eq!(candidates(Sketch::of_text("boiler")), [name(100), name(7)]);
+    assert_eq!(candidates(Sketch::of_text("").of_fleet()), [name(100)]);
+    assert_eq!(candidates(Sketch::of_text("7")).len(), 100, "a text this short excludes nothing");
 }
