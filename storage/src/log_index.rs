@@ -98,12 +98,12 @@ impl<'a> LogIndex<'a> {
     fn search_logs(&self, filter: &LogFilter, search: LogSearch) -> Result<(Vec<u64>, Option<u64>), StorageError> {
         let LogSearch { direction, from, end, limit, lookups_max } = search;
         let database = &self.store.database;
-        let mut criteria = criteria(filter)
-            .into_iter()
-            .map(|keys| LogCriterion::new(database, &keys, direction, from))
-            .collect::<Result<Vec<_>, _>>()?;
+        // The last topics are usually the rarest. If they skip far or find nothing, the others need few seeks or none.
+        let criteria = criteria(filter).into_iter().rev();
+        let mut criteria =
+            Vec::from_iter(criteria.map(|unopened| LogCriterion { database, direction, unopened, runs: Vec::new() }));
 
-        let lookups_per_round = criteria.iter().map(|criterion| criterion.runs.len()).fold(0, usize::saturating_add);
+        let lookups_per_round = criteria.iter().map(|it| it.unopened.len()).fold(0, usize::saturating_add);
         let mut lookups = 0usize;
         let mut blocks = Vec::new();
         let mut candidate = from;
@@ -156,7 +156,10 @@ fn criteria(filter: &LogFilter) -> Vec<Vec<LogKey>> {
 
 /// A disjunction: the blocks that contain any of several values.
 struct LogCriterion<'a> {
+    database: &'a Database,
     direction: Direction,
+    /// The values, until the first search turns them into runs.
+    unopened: Vec<LogKey>,
     runs: Vec<LogRun<'a>>,
 }
 
@@ -169,19 +172,15 @@ struct LogRun<'a> {
     at: Option<u64>,
 }
 
-impl<'a> LogCriterion<'a> {
-    fn new(database: &'a Database, keys: &[LogKey], direction: Direction, from: u64) -> Result<Self, StorageError> {
-        let runs = keys.iter().map(|key| {
-            let records = database.records(Column::LogIndex, &key.prefix(), ReadPattern::Lookup)?;
-            let mut run = LogRun { key: *key, direction, records, at: None };
-            run.seek(from)?;
-            Ok(run)
-        });
-        Ok(Self { direction, runs: runs.collect::<Result<_, StorageError>>()? })
-    }
-
+impl LogCriterion<'_> {
     /// Returns the first matching block at or after `number` in the search direction.
     fn next_from(&mut self, number: u64) -> Result<Option<u64>, StorageError> {
+        for key in std::mem::take(&mut self.unopened) {
+            let records = self.database.records(Column::LogIndex, &key.prefix(), ReadPattern::Lookup)?;
+            let mut run = LogRun { key, direction: self.direction, records, at: None };
+            run.seek(number)?;
+            self.runs.push(run);
+        }
         for run in &mut self.runs {
             if run.at.is_some_and(|at| self.direction.is_before(&at, &number)) {
                 run.seek(number)?;

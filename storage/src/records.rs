@@ -1,5 +1,5 @@
 //! The results of database reads: a single [`Record`] or an ordered [`RecordIterator`].
-use crate::{columns::Column, memory_disk::MemoryDisk};
+use crate::{Direction, columns::Column, memory_disk::MemoryDisk};
 use alloy_primitives::Bytes;
 use rocksdb::{DBPinnableSlice, DBRawIterator};
 use std::ops::{Bound, Deref};
@@ -83,6 +83,14 @@ impl RecordIterator<'_> {
                     records.at = records.disk.last_to(records.column, Bound::Excluded(&key));
                 }
             }
+        }
+    }
+
+    /// Moves by one record.
+    pub(crate) fn step(&mut self, direction: Direction) {
+        match direction {
+            Direction::Forward => self.next(),
+            Direction::Backward => self.prev(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Scans the index in time order, by merging the rows of the filter's subjects or sources.
-use super::search::{Position, Search, Visitor, nearest};
+use super::search::{Position, Search, Visitor};
 use crate::{
-    Direction, StorageError,
+    StorageError,
     codec::{
         RecordCursor,
         observation::{BUCKETS_OF_NAME, Row, bucket_of, bucket_start, key},
@@ -14,7 +14,9 @@ use crate::{
 pub(super) struct TimeRun<'a> {
     name: u64,
     /// The prefix of the directory entries.
-    directory: Vec<u64>,
+    directory: Vec<u8>,
+    /// The directory entries from the current bucket on. A step costs less than a seek, which visits every sorted file.
+    listed: Option<RecordIterator<'a>>,
     /// The current bucket, or `None` if the run is exhausted.
     bucket: Option<BucketRows<'a>>,
     /// The position of [`Self::row`].
@@ -84,22 +86,21 @@ pub(super) fn merge<'a>(
 impl<'a> TimeRun<'a> {
     pub(super) fn new(name: u64, directory: Vec<u64>) -> Self {
         let at = Position { time_ms: 0, block: 0, row: 0, values_done: 0 };
-        Self { name, directory, bucket: None, at, row: Row::default() }
+        Self { name, directory: key(&directory), listed: None, bucket: None, at, row: Row::default() }
     }
 
     /// Moves to the first row that is not before `from`.
     fn seek(&mut self, search: &mut Search<'a>, from: Position) -> Result<(), StorageError> {
         let bucket = bucket_of(from.time_ms);
         let offset_ms = from.time_ms.wrapping_sub(bucket_start(bucket));
+        self.listed = Some(search.seek(Column::ObservationDirectory, &self.directory, &[bucket], search.direction)?);
         self.enter(search, Some(bucket), &[offset_ms, from.block, from.row.into()])?;
         self.read(search)
     }
 
     fn advance(&mut self, search: &mut Search<'a>) -> Result<(), StorageError> {
-        match (&mut self.bucket, search.direction) {
-            (Some(bucket), Direction::Forward) => bucket.records.next(),
-            (Some(bucket), Direction::Backward) => bucket.records.prev(),
-            (None, _) => {}
+        if let Some(bucket) = &mut self.bucket {
+            bucket.records.step(search.direction);
         }
         self.read(search)
     }
@@ -108,13 +109,28 @@ impl<'a> TimeRun<'a> {
     fn enter(&mut self, search: &mut Search<'a>, wanted: Option<u64>, within: &[u64]) -> Result<(), StorageError> {
         self.bucket = None;
         let (Some(wanted), direction) = (wanted, search.direction) else { return Ok(()) };
-        if let Some([number]) = nearest(search, Column::ObservationDirectory, &self.directory, [wanted], direction)? {
+        if let Some(number) = self.next_listed(search, wanted)? {
             let prefix = key(&[number, self.name]);
             let within = if number == wanted { within } else { &[] };
             let records = search.seek(Column::Observations, &prefix, within, direction)?;
             self.bucket = Some(BucketRows { number, prefix, records });
         }
         Ok(())
+    }
+
+    /// Returns the first bucket from `wanted` on that the directory lists.
+    fn next_listed(&mut self, search: &mut Search<'a>, wanted: u64) -> Result<Option<u64>, StorageError> {
+        let Some(listed) = &mut self.listed else { return Ok(None) };
+        while let Some(rest) = listed.key().and_then(|key| key.strip_prefix(&self.directory[..])) {
+            let number: u64 = RecordCursor::new(Column::ObservationDirectory.name(), rest).integer()?;
+            if !search.direction.is_before(&number, &wanted) {
+                return Ok(Some(number));
+            }
+            search.charge(1, 0);
+            listed.step(search.direction);
+        }
+        listed.status().map_err(StorageError::database("read observations"))?;
+        Ok(None)
     }
 
     /// Decodes the current row, after moving to the next bucket if this one is exhausted.

@@ -97,4 +97,8 @@ fn search_reads_only_the_index() {
     assert_eq!(chain.storage().blocks_with_logs(&rare, 0, u64::MAX, 10).unwrap(), [100, 200, 300]);
     let (after, _) = chain.storage().io_counts();
     assert_eq!(after - before, 2, "each criterion must open one iterator");
+
+    let absent = LogFilter { topics: vec![vec![B256::with_last_byte(7)]], ..rare };
+    assert!(chain.storage().blocks_with_logs(&absent, 0, u64::MAX, 10).unwrap().is_empty());
+    assert_eq!(chain.storage().io_counts().0 - after, 1, "an absent topic must end the search");
 }

@@ -110,3 +110,26 @@ fn long_looking_up_a_pruned_device_is_as_fast_as_before_pruning() {
     println!("{before:?} before pruning, {after:?} after");
     assert!(after < 10 * before);
 }
+
+#[test]
+fn each_hour_of_a_series_costs_one_lookup() {
+    // A bucket has 2^22 ms, which is about 70 minutes.
+    let in_bucket = |bucket: u64| ObservationRecord { time_ms: bucket << 22, ..record(1, 1, 1) };
+    let reads = |buckets: u64, direction| {
+        let chain = Chain::new(HistoryMode::Archive);
+        let storage = chain.storage();
+        storage.start_observation_index(1).unwrap();
+        let observations = (0..buckets).map(in_bucket).collect();
+        storage.put_observations(commit(storage), &BlockObservations { observations, bindings: Vec::new() }).unwrap();
+        storage.sync().unwrap();
+
+        let filter = ObservationFilter { sources: vec![B256::repeat_byte(1)], ..ObservationFilter::default() };
+        let query = ObservationQuery { order: ObservationOrder::Time, direction, ..ObservationQuery::new(filter, 99) };
+        let (before, _) = storage.io_counts();
+        assert_eq!(storage.observations(&query).unwrap().found.len() as u64, buckets);
+        storage.io_counts().0 - before
+    };
+    for direction in [Direction::Forward, Direction::Backward] {
+        assert_eq!(reads(30, direction) - reads(10, direction), 20);
+    }
+}

@@ -6,6 +6,9 @@ use alloy_sol_types::SolEvent;
 use pervade_storage::{LogFilter, Receipt, RecoveredBlock};
 use std::time::Instant;
 
+/// The number of blocks that a walk gets from the index before it reads any.
+const FIRST_BLOCKS: usize = 16;
+
 /// The position of a log: the transaction index, the index in the receipt and the index in the block.
 pub type LogPosition = (usize, usize, u64);
 
@@ -58,31 +61,37 @@ pub fn walk(
             LogPageCursor::from_cursor(cursor).ok_or_else(|| HistoryError::argument(0, "invalid cursor"))?
         }
     };
-    let (blocks, rest) = storage.newest_blocks_with_logs(filter, 0, start.block, BLOCKS_MAX)?;
 
+    // Many callers want only the newest log, so the first search in the index is short.
     let started = Instant::now();
-    for number in &blocks {
-        // Always read the first block, so that every page makes progress.
-        if started.elapsed() > stores.call_time_max && blocks.first() != Some(number) {
-            return Ok(Some(LogPageCursor { block: *number, log: LogPageCursor::END }));
-        }
-        // An imported chain has no receipts for the blocks before its history.
-        let (Some(receipts), Some(block)) = (storage.receipts(*number)?, storage.block(*number)?) else { continue };
-        for at in matching(filter, &receipts).into_iter().rev() {
-            let (_, _, log) = at;
-            if *number == start.block && log >= start.log {
-                continue;
+    let mut newest = start.block;
+    let mut is_first = true;
+    for blocks_max in [FIRST_BLOCKS, BLOCKS_MAX - FIRST_BLOCKS] {
+        let (blocks, rest) = storage.newest_blocks_with_logs(filter, 0, newest, blocks_max)?;
+        for number in &blocks {
+            // Always read the first block, so that every page makes progress.
+            if !std::mem::take(&mut is_first) && started.elapsed() > stores.call_time_max {
+                return Ok(Some(LogPageCursor { block: *number, log: LogPageCursor::END }));
             }
-            if !each(&block, &receipts, at)? {
-                return Ok(Some(LogPageCursor { block: *number, log }));
+            // An imported chain has no receipts for the blocks before its history.
+            let (Some(receipts), Some(block)) = (storage.receipts(*number)?, storage.block(*number)?) else { continue };
+            for at in matching(filter, &receipts).into_iter().rev() {
+                let (_, _, log) = at;
+                if *number == start.block && log >= start.log {
+                    continue;
+                }
+                if !each(&block, &receipts, at)? {
+                    return Ok(Some(LogPageCursor { block: *number, log }));
+                }
             }
         }
-    }
 
-    if let Some(block) = rest {
-        return Ok(Some(LogPageCursor { block, log: LogPageCursor::END }));
+        if let Some(block) = rest {
+            return Ok(Some(LogPageCursor { block, log: LogPageCursor::END }));
+        }
+        // A full list of blocks may have been cut off, so the search resumes before its oldest block.
+        let Some(before) = blocks.get(blocks_max - 1).and_then(|last| last.checked_sub(1)) else { return Ok(None) };
+        newest = before;
     }
-    // A full list of blocks may have been cut off, so the search resumes before its oldest block.
-    let last = blocks.last().filter(|last| blocks.len() == BLOCKS_MAX && **last > 0);
-    Ok(last.map(|last| LogPageCursor { block: *last, log: 0 }))
+    Ok(Some(LogPageCursor { block: newest + 1, log: 0 }))
 }

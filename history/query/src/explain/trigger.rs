@@ -77,8 +77,9 @@ pub(super) fn explain(path: &mut PathBuilder<'_>, id: U256) -> Result<(), Histor
         path.note(sentence!("the trigger also depends on thing {}", config.otherThing));
     }
     let matcher = device.as_ref().map(|device| Matcher::new(stores, device)).transpose()?;
-    let findings = watch.examine(stores, matcher.as_ref(), CALLS_MAX)?;
-    watch.report(path, &findings, CALLS_MAX)?;
+    let calls = newest::<Triggered>(stores, &[&[id.into()]], CALLS_MAX)?;
+    let findings = watch.examine(stores, matcher.as_ref(), &calls)?;
+    watch.report(path, &findings, &calls)?;
     for ((name, counted), Finding { count, fault, idle }) in STAGES.into_iter().zip(findings) {
         path.stage(name, count, counted, fault.or(idle.filter(|_| !path.has_failed())));
     }
@@ -98,8 +99,9 @@ pub(super) fn explain_all(path: &mut PathBuilder<'_>, device: &Device) -> Result
     let calls_max = CALLS_MAX / watches.len();
 
     for watch in &watches {
-        let findings = watch.examine(stores, Some(&matcher), calls_max)?;
-        watch.report(path, &findings, calls_max)?;
+        let calls = newest::<Triggered>(stores, &[&[watch.id.into()]], calls_max)?;
+        let findings = watch.examine(stores, Some(&matcher), &calls)?;
+        watch.report(path, &findings, &calls)?;
         for (index, (total, finding)) in totals.iter_mut().zip(findings).enumerate() {
             // Several triggers can match the same reading.
             total.count = [total.count, finding.count].into_iter().flatten().reduce(if index == 0 {
@@ -171,9 +173,13 @@ impl Watch {
     }
 
     /// Lists the trigger with its faults. Warns of what its newest calls show to be lost, and of low funds.
-    fn report(&self, path: &mut PathBuilder<'_>, findings: &[Finding], calls_max: usize) -> Result<(), HistoryError> {
+    fn report(
+        &self,
+        path: &mut PathBuilder<'_>,
+        findings: &[Finding],
+        calls: &[(u64, Triggered)],
+    ) -> Result<(), HistoryError> {
         let stores = path.stores;
-        let calls = newest::<Triggered>(stores, &[&[self.id.into()]], calls_max)?;
         // A resumption without missed messages has only delayed the firings.
         let notable =
             calls.iter().filter(|(_, call)| call.firing.kind != FiringKind::Resumed || !call.firing.value.is_zero());
@@ -188,7 +194,7 @@ impl Watch {
         let interrupted = interruption(kinds).map(|cause| sentence!("{}; {}", cause, advice));
 
         let warnings =
-            Vec::from_iter([interrupted, self.earlier_failures(&calls), self.low_funds(stores)?].into_iter().flatten());
+            Vec::from_iter([interrupted, self.earlier_failures(calls), self.low_funds(stores)?].into_iter().flatten());
         for warning in &warnings {
             path.warn(self.labeled(warning));
         }
@@ -277,7 +283,7 @@ impl Watch {
         &self,
         stores: &HistoryStores,
         matcher: Option<&Matcher<'_>>,
-        calls_max: usize,
+        calls: &[(u64, Triggered)],
     ) -> Result<[Finding; 3], HistoryError> {
         let config = &self.state.trigger;
         let firings = self.state.firings;
@@ -295,7 +301,6 @@ impl Watch {
             None => "if it should have fired, check its limit, exponent, duration and times".into(),
         };
         let idle = problem(unmet(config, &readings.unwrap_or_default()), fix).filter(|_| is_waiting);
-        let calls = newest::<Triggered>(stores, &[&[self.id.into()]], calls_max)?;
         Ok([matched, Finding { count: Some(firings), fault: None, idle }, self.delivery(stores, calls)?])
     }
 
@@ -334,9 +339,9 @@ impl Watch {
         })
     }
 
-    fn delivery(&self, stores: &HistoryStores, mut calls: Vec<(u64, Triggered)>) -> Result<Finding, HistoryError> {
+    fn delivery(&self, stores: &HistoryStores, calls: &[(u64, Triggered)]) -> Result<Finding, HistoryError> {
         let id = [B256::from(self.id)];
-        calls.retain(|(_, call)| call.firing.number != 0);
+        let calls = Vec::from_iter(calls.iter().filter(|(_, call)| call.firing.number != 0));
         let DeliveryState { failed, blocked, queued, .. } = self.delivery;
 
         let fault = if self.delivery.paused && self.delivery.evaluates {
