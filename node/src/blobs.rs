@@ -13,8 +13,8 @@
 //!
 //! A node creates all blobs itself by executing blocks, and only requests those that its disk has lost. [`ensure`]
 //! checks the blobs at startup and delays the start until the missing ones are restored. Meanwhile, the node serves the
-//! blobs that it has. Checking every blob would slow down each start of a large node, so storage checks a subset unless
-//! it has reason to distrust the rest.
+//! blobs that it has. Checking every blob would slow down each start of a large node, so storage checks a few unless
+//! it has reason to distrust the rest. The running node checks the others in the background.
 //!
 //! Peers delete a blob with the last state that references it. If none of them has it, the node therefore starts anyway.
 //! Usually only an old state needs such a blob. A block that does read it stops the node with an error.
@@ -36,8 +36,8 @@ const BLOB_BYTES_MAX: usize = 32 << 10;
 const HASH_BYTES: usize = 32;
 /// The length value that marks a blob as unavailable.
 const UNAVAILABLE: u32 = u32::MAX;
-/// The number of bytes checked on a normal start, which takes about one second on one core.
-const CHECK_BYTES_MAX: u64 = 256 << 20;
+/// The number of bytes checked on a normal start and in each step of a patrol. They are up to 256 blobs.
+const CHECK_BYTES_MAX: u64 = 1 << 20;
 /// The interval between two rounds of requests to all peers.
 const ROUND_PERIOD: Duration = Duration::from_secs(1);
 /// The number of consecutive rounds in which peers respond without a missing blob, after which the node starts anyway.
@@ -246,6 +246,19 @@ async fn fetch_from(
         blocking(move || storage.restore_content(&blobs)).await?;
     }
     Ok(true)
+}
+
+/// Checks some blobs of a running node from a hash on, and returns the hash at which to continue. The first bad blob
+/// ends the patrol, and the next start restores all of them.
+pub(crate) fn patrol(storage: &Storage, from: B256) -> Option<B256> {
+    match storage.patrol_content(from, CHECK_BYTES_MAX) {
+        Ok((report, next)) => {
+            let Some(hash) = report.bad.first() else { return next };
+            tracing::error!(%hash, "a blob is missing or corrupt; restart the node, which downloads it from peers");
+        }
+        Err(error) => tracing::error!(%error, "failed to check the blobs; run `pervade datadir check`"),
+    }
+    None
 }
 
 async fn check_blobs(storage: &Storage) -> Result<ContentReport, NodeError> {

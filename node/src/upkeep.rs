@@ -1,12 +1,14 @@
-//! Work that no client should have to wait for: indexing things and triggers, counting the triggers in trouble, and
-//! checking the files of agreements.
+//! Work that no client should have to wait for: indexing things, triggers and accounts, counting the triggers in trouble,
+//! and checking the blobs and the files of agreements.
+use crate::blobs;
+use alloy_primitives::B256;
 use pervade_agreement_agent::RecordStore;
 use pervade_agreements::Agreements;
 use pervade_history::{HistoryStores, triggers::TriggerCensus};
 use pervade_private_sync::PrivateThreads;
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 /// The pause while nothing is left to do.
@@ -17,9 +19,13 @@ pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &
     let listed = records.offers().inspect_err(|error| tracing::warn!(%error, "failed to list the files of agreements"));
     let mut unchecked = listed.unwrap_or_default();
     let mut census = TriggerCensus::default();
+    let storage = agreements.history().storage();
+    let mut next_blob = Some(B256::ZERO);
+    let mut counted_at = Instant::now();
 
     while !threads.is_stopping() {
         // A client that asks gets any lasting error.
+        let is_indexing = matches!(storage.index_accounts(), Ok(false));
         if matches!(agreements.history().update_lookups(), Ok(false)) {
             continue;
         }
@@ -31,9 +37,14 @@ pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &
             if let Ok(Err(error)) = catch_unwind(AssertUnwindSafe(|| records.verify(agreements, offer))) {
                 tracing::debug!(%error, "cannot check the files of an agreement");
             }
-        } else {
+        } else if !is_indexing || counted_at.elapsed() >= PAUSE {
+            // Indexing an old chain can take hours, so it takes turns with these.
             count_triggers(&mut census, agreements.history());
-            threads.wait(async { tokio::time::sleep(PAUSE).await });
+            next_blob = next_blob.and_then(|from| blobs::patrol(storage, from));
+            counted_at = Instant::now();
+            if !is_indexing {
+                threads.wait(async { tokio::time::sleep(PAUSE).await });
+            }
         }
     }
 }

@@ -12,7 +12,8 @@ use crate::{
 use alloy_primitives::{Address, B256, U256};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_evm_ext::{TransactionFailure, transaction_failure};
-use pervade_history::browse::{self, Involvement};
+use pervade_history::browse;
+use pervade_storage::Involvement;
 use serde::{Deserialize, Serialize};
 use serde_json::json as value;
 

@@ -62,7 +62,7 @@ pub(crate) enum Column {
     BlockNumbers,
     /// transaction hash -> block and position
     TransactionLookup,
-    /// log address or topic, and block -> empty
+    /// log address or topic, or account of a transaction, and block -> empty
     LogIndex,
     /// address -> account
     Accounts,

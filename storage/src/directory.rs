@@ -1,6 +1,7 @@
 //! Defines [`Store`], the state that the handle, views and background writer of one data directory share.
 use crate::{
     ExecutedBlock, RecoveredBlock, RulesStamp, StorageError, StorageOptions,
+    account_index::AccountIndexState,
     backend::Database,
     block_watch::BlockNumberWatch,
     codec::{
@@ -63,6 +64,7 @@ pub(crate) struct Store {
     pub(crate) values: StateCache,
     /// The head's number, for threads that wait for new blocks.
     pub(crate) heads: BlockNumberWatch,
+    pub(crate) accounts: AccountIndexState,
     pub(crate) observations: ObservationsState,
 }
 
@@ -99,6 +101,7 @@ impl Store {
             nodes: NodeCache::new(options.node_cache_bytes),
             values: StateCache::new(StateId { number: tip.state_number, root: tip.state_root }),
             heads: BlockNumberWatch::new(tip.head.number()),
+            accounts: AccountIndexState::default(),
             observations: markers.observations,
             holds: RetentionHolds::new(options.awaits_archive),
             dir,

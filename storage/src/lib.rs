@@ -16,7 +16,7 @@
 //! ```
 //!
 //! A directory can also be initialized from a verifiable snapshot of the state (see [`Restore`]). The observation index
-//! is stored in the same database, and the node writes each block's entries after the block itself.
+//! and the index by account are stored in the same database, and the node writes each block's entries after the block.
 //!
 //! # Invariants
 //!
@@ -45,6 +45,7 @@
 )]
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects, clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod account_index;
 mod backend;
 mod backfill;
 mod block;
@@ -90,6 +91,7 @@ mod update;
 mod view;
 mod writer;
 
+pub use account_index::{ACCOUNT_INDEX_STEP_MAX, AccountBlocks, Involvement};
 pub use block::{Block, ExecutedBlock, LogFilter, RecoveredBlock, Transaction, TransactionLocation, logs_bloom};
 pub use changes::{Account, AccountChange, AccountState, SlotChange, StateChanges, StateReader};
 pub use codec::FORMAT;

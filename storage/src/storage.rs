@@ -3,11 +3,12 @@
 //! The methods are grouped by subject. A larger subject has a type of its own, which borrows the [`Store`] or its
 //! database, and to which the methods here delegate.
 use crate::{
-    AggregatePage, AggregateQuery, BindingChange, BlockHold, BlockObservations, CheckProgress, CheckReport,
-    ContentCursor, ContentReport, ContentSlots, DatabaseStats, Enrollment, ExecutedBlock, HeldState, HistoryMode,
-    Holder, IndexStatus, LogFilter, MemoryDisk, NumberedPage, ObservationFilter, ObservationPage, ObservationQuery,
-    PruneReport, Receipt, RecoveredBlock, RetainedHistory, RowPage, StateItem, StateView, StorageError, StorageOptions,
-    StoredEquivocation, Transaction, TransactionLocation, ValidatorChange,
+    AccountBlocks, AggregatePage, AggregateQuery, BindingChange, BlockHold, BlockObservations, CheckProgress,
+    CheckReport, ContentCursor, ContentReport, ContentSlots, DatabaseStats, Direction, Enrollment, ExecutedBlock,
+    HeldState, HistoryMode, Holder, IndexStatus, Involvement, LogFilter, MemoryDisk, NumberedPage, ObservationFilter,
+    ObservationPage, ObservationQuery, PruneReport, Receipt, RecoveredBlock, RetainedHistory, RowPage, StateItem,
+    StateView, StorageError, StorageOptions, StoredEquivocation, Transaction, TransactionLocation, ValidatorChange,
+    account_index::AccountIndex,
     backfill::Backfill,
     blocks::{read_block, read_receipts},
     codec::{
@@ -583,6 +584,32 @@ impl Storage {
     }
 }
 
+/// The index by account.
+impl Storage {
+    /// Returns the retained blocks from `from` on that can have a transaction in which an account has a part. Those are
+    /// the blocks that the index lists, and all that it does not cover yet.
+    ///
+    /// # Errors
+    /// Returns an error if the database cannot be read.
+    pub fn blocks_with_account(
+        &self,
+        wanted: Involvement,
+        from: u64,
+        direction: Direction,
+    ) -> Result<AccountBlocks<'_>, StorageError> {
+        AccountIndex::new(self.store()).search(wanted, from, direction)
+    }
+
+    /// Does a bounded part of the work that the index by account needs, and returns whether none is left. It must not
+    /// run during [`Self::unwind`].
+    ///
+    /// # Errors
+    /// Returns an error if a block cannot be read or has just been pruned, or if the write fails.
+    pub fn index_accounts(&self) -> Result<bool, StorageError> {
+        AccountIndex::new(self.store()).advance()
+    }
+}
+
 /// Commit certificates, validator set changes and equivocation evidence.
 impl Storage {
     /// Returns the commit certificate of a block, or `None` if the block is unknown or was stored without one.
@@ -898,6 +925,15 @@ impl Storage {
     /// Returns a fatal error if the database cannot be read or the marker cannot be written.
     pub fn scrub_content(&self, bytes_max: u64) -> Result<ContentReport, StorageError> {
         ContentScrubber::new(self.store()).scrub(bytes_max)
+    }
+
+    /// Checks about `bytes_max` bytes of the current state's blobs from the hash `from` on, without blocking commits. Also
+    /// returns the hash at which to continue, unless it has reached the end. A bad blob makes the next scrub check all.
+    ///
+    /// # Errors
+    /// Returns an error if the database cannot be read or the marker cannot be written.
+    pub fn patrol_content(&self, from: B256, bytes_max: u64) -> Result<(ContentReport, Option<B256>), StorageError> {
+        ContentScrubber::new(self.store()).patrol(from, bytes_max)
     }
 
     /// Durably stores those of the given blobs that a retained state references, and returns their number.

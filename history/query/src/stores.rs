@@ -1,7 +1,6 @@
 //! [`HistoryStores`]: everything that a query reads.
 use crate::{
     HistoryError,
-    browse::AccountFilters,
     corrections::{CorrectionCache, CoveringAgreements, Parties},
     lookup::{Followed, IdIndex, TriggerIndex},
 };
@@ -18,7 +17,6 @@ pub struct HistoryStores {
     pub private: Option<Arc<dyn PrivateStreams>>,
     /// The time after which a query fails, or ends its page.
     pub call_time_max: Duration,
-    pub(crate) account_filters: AccountFilters,
     /// The tombstones of private streams.
     pub tombstones: TombstoneCache,
     pub(crate) readers: ReaderCache,
@@ -41,7 +39,6 @@ impl HistoryStores {
             storage,
             private,
             call_time_max,
-            account_filters: AccountFilters::default(),
             tombstones: TombstoneCache::default(),
             readers: ReaderCache::default(),
             corrections: CorrectionCache::default(),

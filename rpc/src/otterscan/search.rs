@@ -1,4 +1,4 @@
-//! Searches an account's transactions, newest first. There is no index by account, so a search reads the blocks.
+//! Searches an account's transactions, and lists them newest first.
 use super::{
     address,
     blocks::{number, transaction_json},
@@ -10,33 +10,23 @@ use crate::{
     limits::OTTERSCAN_PAGE_MAX,
     params::Arguments,
 };
-use alloy_primitives::Address;
 use jsonrpsee::server::RegisterMethodError;
-use pervade_history::browse::{Involvement, candidate_block};
+use pervade_storage::{Direction, Involvement, RecoveredBlock};
 use serde_json::{Value, json as value};
-use std::{iter, time::Instant};
+use std::time::Instant;
 
 pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "ots_searchTransactionsBefore", 3, |api, arguments| {
         let before = number(arguments, 1)? as u64;
-        let head = api.storage().head().number();
-        let newest = if before == 0 { head } else { before.saturating_sub(1).min(head) };
-        let account = address(arguments)?;
-        let mut next = Some(newest);
-        let numbers = iter::from_fn(|| {
-            let found = candidate_block(&api.history, account, next?).transpose()?;
-            next = found.as_ref().ok().and_then(|number| number.checked_sub(1));
-            Some(found.map_err(RpcError::from))
-        });
-        let (mut pages, ended) = search(api, arguments, numbers)?;
+        let newest = before.checked_sub(1).unwrap_or(u64::MAX);
+        let (mut pages, ended) = search(api, arguments, newest, Direction::Backward)?;
         pages.iter_mut().for_each(|page| page.reverse());
         page_response(pages, before == 0, ended)
     })?;
     heavy(module, "ots_searchTransactionsAfter", 3, |api, arguments| {
         let after = number(arguments, 1)? as u64;
         let first = if after == 0 { 0 } else { after.saturating_add(1) };
-        let first = first.max(api.storage().first_block());
-        let (mut pages, ended) = search(api, arguments, (first..=api.storage().head().number()).map(Ok))?;
+        let (mut pages, ended) = search(api, arguments, first, Direction::Forward)?;
         pages.reverse();
         pages.iter_mut().for_each(|page| page.reverse());
         page_response(pages, ended, after == 0)
@@ -47,52 +37,60 @@ pub(super) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
 type TransactionWithReceipt = (Value, Value);
 
 /// Collects the transactions that an account sent, received or was created by, grouped by block, until a page is full.
-/// Blocks are not split. The flag is `true` if the search ran out of blocks.
+/// Blocks are not split. The flag is `true` if no further block has any.
 fn search(
     api: &Api,
     arguments: &Arguments<'_>,
-    numbers: impl Iterator<Item = Result<u64, RpcError>>,
+    from: u64,
+    direction: Direction,
 ) -> Result<(Vec<Vec<TransactionWithReceipt>>, bool), RpcError> {
-    let account = address(arguments)?;
+    let wanted = Involvement::Any(address(arguments)?);
     let size = number(arguments, 2)?.min(OTTERSCAN_PAGE_MAX);
     let started = Instant::now();
     let mut pages = Vec::new();
     let mut count = 0;
-    for number in numbers {
+    for number in api.storage().blocks_with_account(wanted, from, direction)? {
         let number = number?;
+        if started.elapsed() > api.limits.call_time_max {
+            let reason =
+                format!("search timed out at block {number}, which the index by account lacks; try again later");
+            return if pages.is_empty() { Err(RpcError::Execution { reason }) } else { Ok((pages, false)) };
+        }
+        let Some(block) = api.storage().block(number)? else { continue };
+        let positions = positions_of(&block, wanted);
+        if positions.is_empty() {
+            continue;
+        }
         if count >= size {
             return Ok((pages, false));
         }
-        if started.elapsed() > api.limits.call_time_max {
-            let reason = format!("search timed out at block {number}; the node has no index by account");
-            return if pages.is_empty() { Err(RpcError::Execution { reason }) } else { Ok((pages, false)) };
-        }
-        let found = in_block(api, number, &account)?;
-        if !found.is_empty() {
-            count += found.len();
-            pages.push(found);
-        }
+        count += positions.len();
+        pages.push(serialize(api, &block, positions)?);
     }
     Ok((pages, true))
 }
 
-fn in_block(api: &Api, number: u64, account: &Address) -> Result<Vec<TransactionWithReceipt>, RpcError> {
-    let Some(block) = api.storage().block(number)? else { return Ok(Vec::new()) };
-    let concerns = |position: usize| {
-        let transaction = &block.block.body.transactions[position];
-        Involvement::in_transaction(transaction, block.senders[position]).any(|part| part == Involvement::Any(*account))
+/// Returns the positions of the transactions in which an account has a part.
+fn positions_of(block: &RecoveredBlock, wanted: Involvement) -> Vec<usize> {
+    let concerns = |position: &usize| {
+        let transaction = &block.block.body.transactions[*position];
+        Involvement::in_transaction(transaction, block.senders[*position]).any(|part| part == wanted)
     };
-    let positions: Vec<usize> = (0..block.senders.len()).filter(|position| concerns(*position)).collect();
-    if positions.is_empty() {
-        return Ok(Vec::new());
-    }
-    let receipts = receipts_json(api, &block, |position| positions.binary_search(&position).is_ok())?;
+    (0..block.senders.len()).filter(concerns).collect()
+}
+
+fn serialize(
+    api: &Api,
+    block: &RecoveredBlock,
+    positions: Vec<usize>,
+) -> Result<Vec<TransactionWithReceipt>, RpcError> {
+    let receipts = receipts_json(api, block, |position| positions.binary_search(&position).is_ok())?;
     let receipts: Vec<Value> = serde_json::from_str(receipts.get())?;
     let found = positions.into_iter().zip(receipts);
     found
         .map(|(position, mut receipt)| {
             receipt["timestamp"] = value!(block.header().timestamp);
-            Ok((transaction_json(api, &block, position)?, receipt))
+            Ok((transaction_json(api, block, position)?, receipt))
         })
         .collect()
 }

@@ -63,18 +63,20 @@ async fn pages_have_each_transaction_of_an_account_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_search_finds_the_same_in_summarized_blocks() {
-    let node = TestNode::start().await;
+async fn indexed_search_finds_the_same_without_reading_other_blocks() {
+    // Without time, each page reads one block.
+    let node = TestNode::start_with(limited(|limits| limits.call_time_max = Duration::ZERO), |_| ()).await;
     let created = node.send(node.logging(0)).await;
-    // The first range of 1,024 blocks has only the creation, and the next one only the transfer.
-    (0..1_023).for_each(|_| drop(node.mine()));
+    (0..3).for_each(|_| drop(node.mine()));
     let transferred = node.send(node.transfer(1)).await;
     node.mine();
 
-    let contract = node.signer.address().create(0);
-    for _ in 0..2 {
+    let creation = json!({"account": node.signer.address().create(0), "onlyCreation": true});
+    for next_block in ["0x3", "0x1"] {
+        assert_eq!(node.call("pervade_getTransactions", json!([creation])).await["nextBlock"], next_block);
+        assert_eq!(all_pages(&node, creation.clone()).await, vec![created.clone()]);
         assert_eq!(all_pages(&node, json!({"account": RECEIVER})).await, vec![transferred.clone()]);
-        assert_eq!(all_pages(&node, json!({"account": contract, "onlyCreation": true})).await, vec![created.clone()]);
+        assert!(node.storage.index_accounts().unwrap());
     }
 }
 

@@ -1,5 +1,5 @@
 //! Key encodings for the database columns.
-use crate::{StorageError, columns::Column, content::ContentRef};
+use crate::{Involvement, StorageError, columns::Column, content::ContentRef};
 use alloy_primitives::{Address, B256, U256};
 use alloy_trie::Nibbles;
 
@@ -174,6 +174,28 @@ impl LogKey {
     }
 }
 
+/// The tag of the index by account, which shares its column with the log index.
+pub(crate) const INVOLVED_PREFIX: [u8; 1] = [7];
+
+/// Encodes the tag, then 0 for any part or 1 for a creation, and the address. A key appends a be8 block number.
+pub(crate) fn involved_prefix(part: Involvement) -> [u8; 22] {
+    let (kind, account) = match part {
+        Involvement::Any(account) => (0, account),
+        Involvement::Created(account) => (1, account),
+    };
+    let mut prefix = [0; 22];
+    prefix[..2].copy_from_slice(&[INVOLVED_PREFIX[0], kind]);
+    prefix[2..].copy_from_slice(account.as_slice());
+    prefix
+}
+
+/// Returns the block of a key of the index by account.
+pub(crate) fn involved_block(key: &[u8]) -> Result<u64, StorageError> {
+    let mut cursor = super::RecordCursor::new(Column::LogIndex.name(), key);
+    cursor.take(22)?;
+    cursor.u64()
+}
+
 /// Returns the smallest key greater than all keys with this prefix, or `None` if no such key exists.
 pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let mut end = prefix.to_vec();
@@ -212,6 +234,8 @@ mod tests {
         let reference = hex::encode(StateKey::ContentRef(&reference).with_kind());
         assert_eq!(reference, format!("04{}{slot_hex}", "cc".repeat(32)));
 
+        assert_eq!(hex::encode(involved_prefix(Involvement::Any(address))), format!("0700{}", "aa".repeat(20)));
+        assert_eq!(hex::encode(involved_prefix(Involvement::Created(address))), format!("0701{}", "aa".repeat(20)));
         assert_eq!(hex::encode(LogKey::Any.at(1)), "000000000000000001");
         assert_eq!(hex::encode(LogKey::Address(address).at(1)), format!("01{}0000000000000001", "aa".repeat(20)));
         assert_eq!(hex::encode(LogKey::Topic(3, owner).at(1)), format!("05{}0000000000000001", "cc".repeat(32)));

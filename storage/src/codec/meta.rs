@@ -17,6 +17,7 @@
 //! | `observed_backfill_end` | The be8 number of the next backfilled block to index. |
 //! | `rolled_up` | The be8 number of the first block that rollups do not cover yet. Absent if they cover none. |
 //! | `postdated`, scope | The first block, first and last time and largest lead of postdated observations, as compact integers. |
+//! | `accounts_indexed` | The be8 numbers of the first and the next block of the index by account, and the last one's hash. |
 //! | `content_mark` | The 32-byte blob hash at which the next scrub resumes. If absent, all blobs are scrubbed. |
 //! | `sought_content` | The 32-byte hash of a missing blob without a reference record; see [`crate::Restore`]. |
 use super::RecordCursor;
@@ -38,6 +39,7 @@ pub(crate) const OBSERVED_BACKFILL_START: &[u8] = b"observed_backfill_start";
 pub(crate) const OBSERVED_BACKFILL_END: &[u8] = b"observed_backfill_end";
 pub(crate) const ROLLED_UP: &[u8] = b"rolled_up";
 pub(crate) const MARKED: &[u8] = b"marked";
+pub(crate) const ACCOUNTS_INDEXED: &[u8] = b"accounts_indexed";
 pub(crate) const POSTDATED: &[u8] = b"postdated";
 pub(crate) const SOUGHT_CONTENT: &[u8] = b"sought_content";
 pub(crate) const CONTENT_MARK: &[u8] = b"content_mark";

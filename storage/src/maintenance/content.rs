@@ -7,6 +7,8 @@
 //! marker present ──► check a range of the current state's blobs ──┬──► all intact: advance the marker
 //!                                                                 └──► any bad blob: check all blobs
 //! ```
+//!
+//! A patrol checks a range while blocks are committed, and removes the marker if it finds a bad blob.
 use super::check::{CheckReport, PROBLEMS_MAX};
 use crate::{
     StorageError,
@@ -80,6 +82,22 @@ impl<'a> ContentScrubber<'a> {
         let report = check_all(&store.database)?;
         self.set_scrub_position(report.bad.is_empty().then_some(B256::ZERO))?;
         Ok(report)
+    }
+
+    /// Implements [`crate::Storage::patrol_content`].
+    pub(crate) fn patrol(&self, from: B256, bytes_max: u64) -> Result<(ContentReport, Option<B256>), StorageError> {
+        let database = &self.store.database;
+        let (mut report, next) = check_range(database, &from, bytes_max)?;
+        // Pruning may have freed a blob since its reference was read.
+        for hash in std::mem::take(&mut report.bad) {
+            if self.is_referenced(&hash)? && intact_size(database, &hash)?.is_none() {
+                report.bad.push(hash);
+            }
+        }
+        if !report.bad.is_empty() {
+            self.set_scrub_position(None)?;
+        }
+        Ok((report, Some(next).filter(|hash| !hash.is_zero())))
     }
 
     /// Implements [`crate::Storage::restore_content`].
@@ -245,7 +263,7 @@ fn for_each_referenced(
 
 /// Returns the size of the blob if it is present and matches its hash.
 fn intact_size(database: &Database, hash: &B256) -> Result<Option<u64>, StorageError> {
-    let record = database.get(Column::Content, hash.as_slice())?;
+    let record = database.get_as(Column::Content, hash.as_slice(), ReadPattern::Scan)?;
     Ok(record.filter(|content| keccak256(&**content) == *hash).map(|content| content.len() as u64))
 }
 

@@ -413,6 +413,27 @@ fn scrub_is_incremental_until_a_blob_is_missing() {
 }
 
 #[test]
+fn patrol_finds_the_bad_blob_that_a_scrub_has_not_reached() {
+    let mut content = BlobChain::new(HistoryMode::Archive);
+    let values = [0, 1, 2].map(value);
+    content.commit(&[(0, Some(values[0].clone())), (1, Some(values[1].clone())), (2, Some(values[2].clone()))]);
+    let mut hashes = values.map(keccak256);
+    hashes.sort_unstable();
+    let storage = content.storage();
+    assert_eq!(storage.scrub_content(1).unwrap().records, 3);
+    storage.corrupt_content(&hashes[2], None).unwrap();
+
+    // Each blob is charged as one disk page.
+    let (report, next) = storage.patrol_content(B256::ZERO, 2 * 4096).unwrap();
+    assert_eq!((report.records, report.bad.len(), next), (2, 0, Some(hashes[2])));
+    assert!(storage.scrub_content(1).unwrap().bad.is_empty());
+
+    let (report, next) = storage.patrol_content(hashes[2], 2 * 4096).unwrap();
+    assert_eq!((report.bad, next), (vec![hashes[2]], None));
+    assert_eq!(storage.scrub_content(1).unwrap().bad, [hashes[2]], "the next scrub must check all blobs");
+}
+
+#[test]
 fn check_finds_invalid_references_and_orphaned_blobs() {
     let mut content = BlobChain::new(HistoryMode::Archive);
     content.commit(&[(0, Some(value(1)))]);

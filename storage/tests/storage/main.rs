@@ -1,6 +1,7 @@
 //! Integration tests of the storage crate's public API.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod accounts;
 mod chain;
 mod content;
 mod corruption;

@@ -11,8 +11,7 @@ pub use things::{
     things_with_id,
 };
 pub(crate) use things::{instances, title};
-pub(crate) use transactions::AccountFilters;
-pub use transactions::{Involvement, TransactionPage, block_of_cursor, candidate_block, transactions};
+pub use transactions::{TransactionPage, block_of_cursor, transactions};
 
 use alloy_primitives::U256;
 
