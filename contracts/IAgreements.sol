@@ -68,7 +68,9 @@ interface IAgreements {
         /// A confidential agreement must be on account, with a maxCharge and a maxCredit of zero.
         Confidential,
         /// A first offer must have an empty amendment and no earlyEnd.
-        Amendment
+        Amendment,
+        /// A list of devices must be defined first and needs a margin, and each stream can have only one.
+        DeviceList
     }
 
     /// @notice The reason for InvalidStatement.
@@ -163,7 +165,8 @@ interface IAgreements {
     }
 
     /// @notice Private readings that the parties may read, and that cannot be erased, while the agreement is in force.
-    /// @param device The tag of a device, or zero for the whole stream.
+    /// @param device The tag of a device, or zero for the whole stream. From version 4 on, it can be the ID of a list of devices, which
+    /// an amendment can replace with another.
     /// @param from The start of the shared time, or zero for the agreement's start. The nearest reading on each side is shared too.
     /// @param until The end of the shared time, or zero for the agreement's end.
     struct SharedStream { bytes32 stream; bytes32 device; uint64 from; uint64 until; }

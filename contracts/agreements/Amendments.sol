@@ -291,8 +291,13 @@ abstract contract Amendments is Offers {
             }
             (uint64 oldFrom, uint64 oldTo) = _sharedSpan(current, i, start, oldEnd);
             (uint64 from, uint64 to) = _sharedSpan(offer, i, start, end);
-            if (from < oldFrom || to > oldTo || cutsMargin) needed |= bit;
+            if (from < oldFrom || to > oldTo || cutsMargin || _listsMore(current.streams[i], offer.streams[i])) needed |= bit;
         }
+    }
+
+    /// @dev Returns whether an amendment replaces a list with one that may share another device, or a device for more time.
+    function _listsMore(SharedStream calldata current, SharedStream calldata next) private view returns (bool) {
+        return next.device != current.device && !SETTLEMENT.coversDevices(next.stream, current.device, next.device);
     }
 
     function _difference(Agreement storage self, Offer calldata current, Offer calldata offer) private view returns (Difference memory found) {
@@ -356,7 +361,8 @@ abstract contract Amendments is Offers {
         _check(amendment.agreement == self.id && amendment.replaces == _hash(current), AmendmentFault.Outdated);
         _check(_identity(offer) == _identity(current), AmendmentFault.Fixed);
         _checkOffer(offer, _isPublic(offer) && offer.annexRoot != current.annexRoot);
-        _check(_appends(current, offer), AmendmentFault.Order);
+        if (self.hasNarrowHolds) _checkLists(offer);
+        _check(_appends(current, offer, self.hasNarrowHolds), AmendmentFault.Order);
         // An expelled arbiter or a higher base fee must not block an amendment that asks nothing new of the arbiter.
         if (offer.arbiter != current.arbiter) _checkArbiter(offer);
         bool asksMore = offer.arbiter != current.arbiter || offer.maxReadings > current.maxReadings || offer.payees.length > current.payees.length;
@@ -369,7 +375,8 @@ abstract contract Amendments is Offers {
     }
 
     /// @dev Returns whether every index of the current offer keeps its meaning. Of its boundaries, only the last can move, to a later time.
-    function _appends(Offer calldata current, Offer calldata offer) private pure returns (bool) {
+    /// @param hasLists Whether the agreement can share lists of devices, each of which can be replaced with another.
+    function _appends(Offer calldata current, Offer calldata offer, bool hasLists) private pure returns (bool) {
         uint64[] calldata times = current.timing.boundaries;
         if (offer.itemCount < current.itemCount || offer.timing.boundaries.length < times.length) return false;
         if (offer.payees.length < current.payees.length || offer.streams.length < current.streams.length) return false;
@@ -378,7 +385,9 @@ abstract contract Amendments is Offers {
         if (offer.timing.boundaries[last] < times[last]) return false;
         for (uint256 i = 0; i < current.payees.length; i++) if (offer.payees[i] != current.payees[i]) return false;
         for (uint256 i = 0; i < current.streams.length; i++) {
-            if (offer.streams[i].stream != current.streams[i].stream || offer.streams[i].device != current.streams[i].device) return false;
+            (bytes32 device, bytes32 next) = (current.streams[i].device, offer.streams[i].device);
+            bool keepsDevice = next == device || (hasLists && _isList(device) && _isList(next));
+            if (offer.streams[i].stream != current.streams[i].stream || !keepsDevice) return false;
         }
         return true;
     }

@@ -27,6 +27,8 @@ abstract contract Offers is Mandates {
     uint256 internal constant AMOUNT_MAX = 2 ** 120 - 1;
     /// @dev The position of the margin in the `id` of `setHold`.
     uint256 private constant HOLD_MARGIN_SHIFT = 224;
+    /// @dev The first bytes of the ID of a list of devices.
+    bytes6 private constant LIST_PREFIX = "listed";
 
     /// @dev Each party's half of an arbiter's costs, in gas: per dispute, per payee and per reading.
     uint256 private constant DISPUTE_GAS = 500_000;
@@ -67,6 +69,7 @@ abstract contract Offers is Mandates {
         Amendment memory none;
         _check(keccak256(abi.encode(offer.amendment)) == keccak256(abi.encode(none)) && offer.timing.earlyEnd == 0, OfferFault.Amendment);
         _checkOffer(offer, _isPublic(offer));
+        _checkLists(offer);
         _checkArbiter(offer);
         _checkDeposit(offer);
         bytes32 offerHash = _hash(offer);
@@ -316,6 +319,17 @@ abstract contract Offers is Mandates {
         }
     }
 
+    /// @dev An owner must be able to read what it consents to. Only a hold with a margin takes a list, and only one for each stream.
+    function _checkLists(Offer calldata offer) internal view {
+        SharedStream[] calldata streams = offer.streams;
+        for (uint256 i = 0; i < streams.length; i++) {
+            (bytes32 stream, bytes32 list) = (streams[i].stream, streams[i].device);
+            if (!_isList(list)) continue;
+            _check(offer.timing.marginSeconds != 0 && SETTLEMENT.coversDevices(stream, list, list), OfferFault.DeviceList);
+            for (uint256 j = 0; j < i; j++) _check(streams[j].stream != stream || !_isList(streams[j].device), OfferFault.DeviceList);
+        }
+    }
+
     function _checkTiming(Timing calldata timing) private view {
         uint64[] calldata times = timing.boundaries;
         _check(_isCount(excess(times.length, 1), PERIODS_MAX), OfferFault.Boundaries);
@@ -437,6 +451,10 @@ abstract contract Offers is Mandates {
 
     function _isPublic(Offer calldata offer) internal pure returns (bool) {
         return offer.streams.length == 0 && !offer.isConfidential;
+    }
+
+    function _isList(bytes32 device) internal pure returns (bool) {
+        return bytes6(device) == LIST_PREFIX;
     }
 
     function _isParty(Offer calldata offer, address account) private pure returns (bool) {

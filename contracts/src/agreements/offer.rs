@@ -1,5 +1,6 @@
 //! What follows from an offer alone. Each method computes the same as the contract.
-use super::{Amendment, Bearer, Money, Offer, Timing};
+use super::{Amendment, Bearer, Money, Offer, SharedStream, Source, Timing};
+use crate::private::{ListedDevice, is_device_list};
 use alloc::vec::Vec;
 use alloy_primitives::{Address, B256, FixedBytes, U256, keccak256};
 use alloy_sol_types::SolValue;
@@ -92,10 +93,30 @@ impl Offer {
     pub fn step_gas_limit(&self, validators: usize) -> u64 {
         let validators = if self.arbiter.is_zero() { validators } else { 0 };
         // A stream's share includes six new slots, which record its two holds if a tombstone has spared them.
-        let parts = [(self.payees.len(), 55_000), (self.streams.len(), 340_000), (validators, 60_000)];
+        let lists = self.streams.iter().filter(|it| it.is_list()).count();
+        let parts = [(self.payees.len(), 55_000), (self.streams.len(), 340_000), (lists, 60_000), (validators, 60_000)];
         let parts = parts.into_iter().map(|(count, gas)| (count as u64).saturating_mul(gas));
         // EIP-7825 limits the gas of a transaction.
         parts.fold(700_000, u64::saturating_add).min(1 << 24)
+    }
+}
+
+impl SharedStream {
+    /// Returns whether the entry stands for a list of devices.
+    pub fn is_list(&self) -> bool {
+        is_device_list(self.device)
+    }
+
+    /// Returns the entry that this one stands for with a device of its list.
+    #[must_use]
+    pub fn for_listed(&self, device: &ListedDevice) -> Self {
+        let until = if self.until == 0 { device.until } else { self.until.min(device.last_time()) };
+        Self { stream: self.stream, device: device.tag, from: self.from.max(device.from), until }
+    }
+
+    /// Returns whether the entry is for a source's device, for its whole stream, or for a list that can have it.
+    pub fn may_share(&self, source: &Source) -> bool {
+        self.stream == source.thing && (self.device.is_zero() || self.device == source.device || self.is_list())
     }
 }
 

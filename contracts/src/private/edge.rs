@@ -6,6 +6,11 @@ const LONG_MARGIN_SECONDS_MIN: u32 = 86_400;
 /// How distant the nearest reading of such a device can be. A reader must fetch a proof for each batch in between.
 pub const NEIGHBOR_SECONDS_MAX: u32 = 92 * 86_400;
 
+/// Returns whether a neighbor can be further away than an offer's margin in seconds.
+pub const fn reaches_far(margin: u32) -> bool {
+    margin >= LONG_MARGIN_SECONDS_MIN
+}
+
 /// A direction in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Side {
@@ -27,14 +32,9 @@ pub struct Edge {
 }
 
 impl Edge {
-    /// Returns whether the neighbor can be further away than a day.
-    pub const fn reaches_far(self) -> bool {
-        self.margin >= LONG_MARGIN_SECONDS_MIN
-    }
-
     /// Returns the greatest distance of the neighbor, in seconds.
     pub fn reach(self) -> u64 {
-        if self.reaches_far() { self.margin.max(NEIGHBOR_SECONDS_MAX) } else { self.margin }.into()
+        if reaches_far(self.margin) { self.margin.max(NEIGHBOR_SECONDS_MAX) } else { self.margin }.into()
     }
 
     /// Returns the Unix seconds from the edge to the far end of its neighbor. Without one, that is the whole reach.

@@ -4,8 +4,8 @@
 //! tombstones that were made while it had its days, and leaves a [`PastHold`] when it ends. The exceptions of a tombstone
 //! are therefore the same in every state that has the tombstone.
 use super::{
-    SparedDays, Tombstone, day_of,
-    layout::{self, HOLD_BITS, PastHold, unpack},
+    DeviceLists, SparedDays, Tombstone, day_of,
+    layout::{self, HOLD_BITS, PastHold, split_hold_id, unpack},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -24,6 +24,23 @@ struct HeldDays {
     last_day: u32,
     /// The indexes of the tombstones that were made meanwhile.
     tombstones: Range<u64>,
+}
+
+impl HeldDays {
+    fn is_spared_by(&self, tombstone: &Tombstone) -> bool {
+        let reached = tombstone.reached_days();
+        self.tombstones.contains(&tombstone.index)
+            && self.first_day <= *reached.end()
+            && *reached.start() <= self.last_day
+    }
+}
+
+/// An open or past hold on a list of devices.
+struct HeldList {
+    list: B256,
+    /// The margin in seconds.
+    margin: u32,
+    days: HeldDays,
 }
 
 /// The open and past holds on some devices of a stream, in the order of their first days. The default has none.
@@ -48,34 +65,78 @@ impl HoldHistory {
         };
         let first_past_hold = layout::first_element(layout::stream_slot(stream, layout::PAST_HOLDS));
 
-        for device in BTreeSet::from_iter(devices.iter().copied().chain([B256::ZERO])) {
+        let devices = BTreeSet::from_iter(devices.iter().copied().chain([B256::ZERO]));
+        let mut lists = Vec::new();
+        for &device in &devices {
             let mut holds = Vec::new();
             let table = layout::device_slot(stream, layout::DEVICE_HOLDS, device);
             let first_row = layout::first_element(table);
             for position in 0..load(table)?.saturating_to::<u64>() {
-                let [from_time, to_time, since, ..] = unpack(HOLD_BITS, load(pair_slot(first_row, position))?);
+                let slot = pair_slot(first_row, position);
+                let [from_time, to_time, since, .., has_list] = unpack(HOLD_BITS, load(slot)?);
                 let last_day = day_of(to_time.saturating_sub(1));
-                holds.push(HeldDays { first_day: day_of(from_time), last_day, tombstones: since..u64::MAX });
+                let days = HeldDays { first_day: day_of(from_time), last_day, tombstones: since..u64::MAX };
+                if has_list == 0 {
+                    holds.push(days);
+                } else {
+                    let (id, margin) = split_hold_id(load(slot.wrapping_add(U256::ONE))?);
+                    let list = load(layout::device_slot(stream, layout::HELD_LISTS, id.into()))?.into();
+                    lists.push(HeldList { list, margin, days });
+                }
             }
 
             // The list starts with the hold that has ended last.
             let mut number: u64 = load(layout::device_slot(stream, layout::LAST_PAST_HOLDS, device))?.saturating_to();
             while let Some(position) = number.checked_sub(1) {
-                let PastHold { first_day, last_day, since, until, previous } =
-                    PastHold::from_word(load(pair_slot(first_past_hold, position))?);
+                let slot = pair_slot(first_past_hold, position);
+                let PastHold { first_day, last_day, since, until, previous, list_margin } =
+                    PastHold::from_word(load(slot)?);
                 if until <= oldest {
                     break;
                 }
-                holds.push(HeldDays { first_day, last_day, tombstones: since..until });
+                let days = HeldDays { first_day, last_day, tombstones: since..until };
+                if list_margin == 0 {
+                    holds.push(days);
+                } else {
+                    lists.push(HeldList {
+                        list: load(slot.wrapping_add(U256::ONE))?.into(),
+                        margin: list_margin,
+                        days,
+                    });
+                }
                 number = previous;
             }
 
             if !holds.is_empty() {
-                holds.sort_by_key(|hold| hold.first_day);
                 history.0.insert(device, holds);
             }
         }
+
+        let mut stored = DeviceLists::new(stream, load);
+        lists.retain(|held| tombstones.iter().any(|it| it.sparesHolds && held.days.is_spared_by(it)));
+        for HeldList { list, margin, days } in lists {
+            for device in stored.devices(list, Some(&devices))? {
+                let (first_day, last_day) = device.cut_days(&(days.first_day..=days.last_day), margin).into_inner();
+                if first_day <= last_day {
+                    history.add(device.tag, HeldDays { first_day, last_day, ..days.clone() });
+                }
+            }
+        }
+        history.0.values_mut().for_each(|holds| holds.sort_by_key(|hold| hold.first_day));
         Ok(history)
+    }
+
+    /// Adds an earlier hold on a device. An amendment replaces a whole list, although most devices keep their days.
+    fn add(&mut self, device: B256, earlier: HeldDays) {
+        let holds = self.0.entry(device).or_default();
+        let continues = |it: &&mut HeldDays| {
+            (it.first_day, it.last_day, it.tombstones.start)
+                == (earlier.first_day, earlier.last_day, earlier.tombstones.end)
+        };
+        match holds.last_mut().filter(continues) {
+            Some(later) => later.tombstones.start = earlier.tombstones.start,
+            None => holds.push(earlier),
+        }
     }
 
     /// Returns the exceptions of a tombstone for the loaded devices, ordered by device and day.
@@ -91,13 +152,9 @@ impl HoldHistory {
 
     /// Returns a tombstone's exceptions for the holds on one device. Holds that overlap or touch share an exception.
     fn of_device(&self, device: B256, tombstone: &Tombstone) -> Vec<SparedDays> {
-        let reached = tombstone.reached_days();
         let mut spared = Vec::<SparedDays>::new();
-        for hold in self.0.get(&device).into_iter().flatten() {
+        for hold in self.0.get(&device).into_iter().flatten().filter(|hold| hold.is_spared_by(tombstone)) {
             let days = SparedDays { device, firstDay: hold.first_day, lastDay: hold.last_day };
-            if !hold.tombstones.contains(&tombstone.index) || !days.touches(&reached) {
-                continue;
-            }
             let is_full = spared.len() == DEVICE_EXCEPTIONS_MAX;
             match spared.last_mut() {
                 Some(last) if is_full || days.firstDay <= last.lastDay.saturating_add(1) => {

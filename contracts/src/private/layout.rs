@@ -9,6 +9,9 @@
 //!   +19 mapping(device => the number of its holds); hold i at keccak256(slot) + 2 i: its fields, then its ID
 //!   +22 the number of past holds; past hold n at keccak256(slot) + 2 (n - 1): its PastHold, then its device
 //!   +23 mapping(device => the number of its last past hold)
+//!   +24 mapping(list => 1 + the number of its pages); their hashes follow that slot
+//!   +25 mapping(page => 1 + the number of its devices); the two words of each follow that slot
+//!   +26 mapping(the ID of a hold => its list)
 //!   +32 RemovedBatches
 //! ```
 //!
@@ -31,15 +34,29 @@ pub const DEVICE_HOLDS: u64 = 19;
 pub const PAST_HOLDS: u64 = 22;
 /// The offset of the mapping from a device to the number of its last [`PastHold`].
 pub const LAST_PAST_HOLDS: u64 = 23;
+/// The offset of the mapping from the ID of a list of devices to its pages.
+pub const DEVICE_LISTS: u64 = 24;
+/// The offset of the mapping from the hash of a page to its devices.
+pub const DEVICE_PAGES: u64 = 25;
+/// The offset of the mapping from the ID of a hold to its list of devices. Such a hold is in the table of device zero.
+pub const HELD_LISTS: u64 = 26;
 /// The offset of a stream's [`RemovedBatches`].
 pub const REMOVED: u64 = 32;
 
 const COUNTERS_BITS: [usize; 9] = [40, 36, 36, 36, 18, 24, 24, 24, 18];
 const BATCH_BITS: [usize; 7] = [24, 46, 46, 36, 40, 40, 24];
 pub(super) const TOMBSTONE_BITS: [usize; 7] = [32, 32, 64, 64, 36, 24, 1];
-/// The fields of a hold: its two times, the number of tombstones when it got its days, and its readers' members.
-pub const HOLD_BITS: [usize; 11] = [40, 40, 36, 16, 16, 16, 16, 16, 16, 16, 16];
-const PAST_HOLD_BITS: [usize; 5] = [32, 32, 36, 36, 64];
+/// The fields of a hold: its two times, the number of tombstones when it got its days, its readers' members, and whether
+/// it has a list of devices.
+pub const HOLD_BITS: [usize; 12] = [40, 40, 36, 16, 16, 16, 16, 16, 16, 16, 16, 1];
+/// The position of the margin in the `id` of `setHold`, and in the second word of a hold.
+pub const HOLD_MARGIN_SHIFT: usize = 224;
+const PAST_HOLD_BITS: [usize; 6] = [32, 32, 36, 36, 64, 32];
+
+/// Splits a word into the ID and the margin of a hold.
+pub fn split_hold_id(word: U256) -> (U256, u32) {
+    (word & mask(HOLD_MARGIN_SHIFT), word.wrapping_shr(HOLD_MARGIN_SHIFT).saturating_to())
+}
 
 fn mask(bits: usize) -> U256 {
     !U256::MAX.wrapping_shl(bits)
@@ -198,18 +215,23 @@ pub struct PastHold {
     pub until: u64,
     /// The number of the same device's previous past hold, or zero.
     pub previous: u64,
+    /// The margin in seconds of a hold on a list, or else zero. Such a hold is in the chain of device zero, and has the
+    /// ID of its list in place of a device.
+    pub list_margin: u32,
 }
 
 impl PastHold {
     /// Decodes the word.
     pub fn from_word(word: U256) -> Self {
-        let [first_day, last_day, since, until, previous] = unpack(PAST_HOLD_BITS, word);
-        Self { first_day: narrow(first_day), last_day: narrow(last_day), since, until, previous }
+        let [first_day, last_day, since, until, previous, list_margin] = unpack(PAST_HOLD_BITS, word);
+        let [first_day, last_day, list_margin] = [first_day, last_day, list_margin].map(narrow);
+        Self { first_day, last_day, since, until, previous, list_margin }
     }
 
     /// Encodes the word.
     pub fn word(self) -> U256 {
-        pack(PAST_HOLD_BITS, [self.first_day.into(), self.last_day.into(), self.since, self.until, self.previous])
+        let [first_day, last_day, list_margin] = [self.first_day, self.last_day, self.list_margin].map(u64::from);
+        pack(PAST_HOLD_BITS, [first_day, last_day, self.since, self.until, self.previous, list_margin])
     }
 }
 

@@ -5,6 +5,7 @@
 //!                            └─► tag ──► trie key ──┐          (an instance of a fleet)
 //! salt, message ──► leaf ──► device value ──────────┴──► root
 //! ```
+mod device_list;
 mod edge;
 mod hold_history;
 pub mod layout;
@@ -14,7 +15,12 @@ mod tests;
 mod trie;
 
 pub use crate::IPrivateStreams::{BatchHeader, PrivateStream, Reporting, SparedDays, Tombstone};
-pub use edge::{Edge, NEIGHBOR_SECONDS_MAX, Side};
+pub use crate::ISettlement::ListedDevice;
+pub use device_list::{
+    COMPARED_DEVICES_MAX, DeviceLists, LIST_PAGES_MAX, PAGE_DEVICES_MAX, device_list_id, device_page_hash,
+    device_pages, is_device_list, pages_cover,
+};
+pub use edge::{Edge, NEIGHBOR_SECONDS_MAX, Side, reaches_far};
 pub use hold_history::{DEVICE_EXCEPTIONS_MAX, HoldHistory};
 pub use period::Period;
 pub use trie::{

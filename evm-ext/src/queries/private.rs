@@ -9,7 +9,7 @@ use pervade_contracts::{
     ISemantics::Observed,
     IThings::Firing,
     corrections::CorrectionRecord,
-    private::{BatchHeader, HoldHistory, PrivateStream, Tombstone},
+    private::{BatchHeader, HoldHistory, ListedDevice, PrivateStream, Tombstone},
 };
 use pervade_precompiles::{
     Frame, PrecompileError,
@@ -96,6 +96,39 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
     /// Returns the readers whose device is one of these.
     pub fn readers_of(&mut self, stream: B256, devices: &BTreeSet<B256>) -> Result<Vec<Reader>, StorageError> {
         self.read(|frame| private::readers_of(frame, stream, devices))
+    }
+
+    /// Returns the devices of a list in ascending order: those with one of some tags, or with `None` all of them.
+    pub fn listed_devices(
+        &mut self,
+        stream: B256,
+        list: B256,
+        tags: Option<&BTreeSet<B256>>,
+    ) -> Result<Vec<ListedDevice>, StorageError> {
+        self.read(|frame| private::device_lists(frame, stream).devices(list, tags))
+    }
+
+    /// Returns the devices of each page of a list.
+    pub fn device_pages(&mut self, stream: B256, list: B256) -> Result<Vec<Vec<ListedDevice>>, StorageError> {
+        self.read(|frame| {
+            let mut lists = private::device_lists(frame, stream);
+            lists.pages(list)?.into_iter().map(|page| lists.page(page)).collect()
+        })
+    }
+
+    /// Returns whether a list of devices is defined.
+    pub fn has_device_list(&mut self, stream: B256, list: B256) -> Result<bool, StorageError> {
+        self.read(|frame| private::device_lists(frame, stream).has_list(list))
+    }
+
+    /// Returns whether a page of devices is stored.
+    pub fn has_device_page(&mut self, stream: B256, page: B256) -> Result<bool, StorageError> {
+        self.read(|frame| Ok(private::device_lists(frame, stream).page_len(page)? > 0))
+    }
+
+    /// Calls [`things::first_registered_at`].
+    pub fn first_registered_at(&mut self, thing: B256) -> Result<Option<u64>, StorageError> {
+        self.read(|frame| things::first_registered_at(frame, thing))
     }
 
     /// Returns the number of the block.

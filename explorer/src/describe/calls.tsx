@@ -29,6 +29,7 @@ const THINGS_CALLS: CallDescriptions = {
   register: ({ id }) => <>Registers the thing <q>{id}</q></>,
   registerFleet: ({ id }) => <>Registers the fleet <q>{id}</q></>,
   registerPrivate: () => <>Registers a private device or fleet</>,
+  defineDeviceList: () => <>Lists the private devices of an offer</>,
   setMinTrustLevel: ({ thing }) => <>Sets who must vouch for the readings of <Thing id={thing} /></>,
   enroll: ({ fleet, instances }) => <>Enrolls {plural(instances.length, "device")} in <Thing id={fleet} /></>,
   update: ({ thing }) => <>Updates the description of <Thing id={thing} /></>,

@@ -9,7 +9,7 @@ parameters! {
         checked_readings: bool,
         /// The Agreements contract lets an amendment move the end of the last period to a later time.
         longer_last_period: bool,
-        /// Beyond the time of an agreement, its readers and its bills get only the nearest private reading on each side.
+        /// An agreement can share a list of private devices. Beyond its time, its readers get only the nearest reading on each side, which counts for its bills even beyond the margin.
         narrow_holds: bool,
         /// A device may restart its sequence numbers. Only a message with the same number, time and payload is a replay.
         restarted_numbers: bool,

@@ -90,8 +90,9 @@ pub use expected::{ExpectedSignature, PendingCall, expected_signatures};
 pub use grants::{GrantRecord, binding_expiry, own_grant};
 pub(crate) use options::latest_generation;
 pub use queries::{
-    KeyRecord, RequestRecord, ThingRecord, any_urgent, delivery, described_at, failed_firings, fleet_of, funded_calls,
-    is_trigger_raised, key_of, next_due_time, request, requests, requests_of_gateway, stream, thing, trigger, with_id,
+    KeyRecord, RequestRecord, ThingRecord, any_urgent, delivery, described_at, failed_firings, first_registered_at,
+    fleet_of, funded_calls, is_trigger_raised, key_of, next_due_time, request, requests, requests_of_gateway, stream,
+    thing, trigger, with_id,
 };
 pub use queue::ScheduledCall;
 pub use requests::{ContentRange, keep_parent_hash, remove_finished};

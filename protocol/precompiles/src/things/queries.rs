@@ -136,6 +136,17 @@ pub fn thing(frame: &mut Frame<'_>, id: B256) -> Result<ThingRecord> {
     })
 }
 
+/// Returns the Unix second before which no block has a reading of a public thing, if its entry still shows that.
+///
+/// # Errors
+/// Returns an error if the state cannot be read.
+pub fn first_registered_at(frame: &mut Frame<'_>, thing: B256) -> Result<Option<u64>> {
+    let entry = Thing::at(frame, thing)?;
+    // A transfer or another registration replaces the time.
+    let is_first = entry.is_registered() && !entry.is_private() && entry.generation() == 1;
+    is_first.then(|| entry.owned_since(frame)).transpose()
+}
+
 /// Returns a thing's key, without deriving its description.
 ///
 /// # Errors

@@ -20,6 +20,8 @@ pub(super) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
             check_caller(frame)?;
             private::set_hold(frame, call).map(|()| abi::setHoldReturn {})
         }),
+        abi::defineDeviceListCall::SELECTOR => frame.dispatch(Write, private::define_device_list),
+        abi::coversDevicesCall::SELECTOR => frame.dispatch(View, private::covers_devices),
         _ => private::call(frame, selector),
     }
 }

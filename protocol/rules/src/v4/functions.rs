@@ -9,6 +9,7 @@ pub(crate) const THINGS: Functions = Functions {
         (0x68dd_5949, "decodeAgain(bytes32,bytes32,bytes32,uint64,uint64,string)"),
         (0x7dfc_2e09, "acceptCorrection(uint64)"),
         (0x8c7e_3d3e, "arePublished(bytes32[],uint64[],uint64[],bytes32[])"),
+        (0xa22d_8f78, "coversDevices(bytes32,bytes32,bytes32)"),
         (
             0xa8e3_3e62,
             "createMessageTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,uin\
@@ -20,6 +21,7 @@ pub(crate) const THINGS: Functions = Functions {
         (0xc10c_f3be, "retryFiring(uint256,uint64)"),
         (0xd957_2706, "skipFiring(uint256,uint64)"),
         (0xdf46_aaf3, "hasFailed(uint256,uint64)"),
+        (0xe181_fce9, "defineDeviceList(bytes32,(bytes32,uint64,uint64)[][],bytes32[])"),
     ],
     ..v3::THINGS
 };

@@ -5,11 +5,15 @@
 //! them in one transaction, an erasure stays pending and any member may challenge. That changes neither what is erased
 //! nor who may read.
 //!
+//! A hold on a [list of devices](mod@super::device_lists) is one row in the table of device zero, which every search reads
+//! anyway. Its cost therefore does not depend on the length of the list.
+//!
 //! ```text
 //! +19  mapping(device => table of holds), in which zero is the whole stream
 //! +20  mapping(day => table of the devices with holds that start on it), +21 the set of those days
+//! +26  mapping(the ID of a hold => its list)
 //! ```
-use super::{Key, Reader, Row, StreamRecord, Table, abi, past_holds::PastHolds};
+use super::{Key, Reader, Row, StreamRecord, Table, abi, device_lists, past_holds::PastHolds};
 use crate::{
     Frame,
     error::check_limit,
@@ -23,19 +27,21 @@ use pervade_contracts::{
     ISettlement::{HoldReleased, HoldSet, setHoldCall},
     Rules,
     private::{
-        BatchHeader, Tombstone, day_of,
-        layout::{DEVICE_HOLDS, HOLD_BITS, PastHold, narrow, pack, unpack},
+        BatchHeader, Tombstone, day_of, is_device_list,
+        layout::{
+            DEVICE_HOLDS, HELD_LISTS, HOLD_BITS, HOLD_MARGIN_SHIFT, PastHold, narrow, pack, split_hold_id, unpack,
+        },
     },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Range,
+    ops::{Range, RangeInclusive},
 };
 
 const DAY_DEVICES: u64 = 20;
 const START_DAYS: u64 = 21;
-/// The position of the margin in the `id` of `setHold`, and in the second word of a hold.
-const MARGIN_SHIFT: usize = 224;
+/// The most lists in which an erasure searches for its device, at up to 70,000 gas each.
+const LISTS_SEARCHED_MAX: usize = 64;
 const _: () = assert!(Rules::LATEST.limits.hold_readers_max <= 8 && Rules::LATEST.limits.members_max < 1 << 16);
 
 /// A device with a hold that starts on some day.
@@ -69,11 +75,13 @@ struct AgreementHold {
     /// The number of tombstones when the hold got its days. The later ones spare them.
     since: u64,
     members: BTreeSet<u32>,
+    /// Whether it is on the devices of a list instead of the whole stream.
+    has_list: bool,
 }
 
-/// Splits a word into the ID and the margin of a hold.
-fn split_id(word: U256) -> (U256, u32) {
-    (word & !U256::MAX.wrapping_shl(MARGIN_SHIFT), word.wrapping_shr(MARGIN_SHIFT).saturating_to())
+/// Returns the key of a hold. An agreement can have one on the whole stream and one on a list, which share a table.
+fn hold_key(id: U256, has_list: bool) -> Key {
+    (id, B256::with_last_byte(has_list.into()))
 }
 
 impl AgreementHold {
@@ -93,17 +101,22 @@ impl AgreementHold {
         day_of(self.to_time.saturating_sub(1))
     }
 
-    /// Records that the hold gives up its days, if a tombstone must go on sparing them.
-    fn end_days(&self, frame: &mut Frame<'_>, stream: &StreamRecord, device: B256) -> Result<()> {
+    fn days(&self) -> RangeInclusive<u32> {
+        self.first_day()..=self.last_day()
+    }
+
+    /// Records that the hold on a device or a list gives up its days, if a tombstone must go on sparing them.
+    fn end_days(&self, frame: &mut Frame<'_>, stream: &StreamRecord, target: B256) -> Result<()> {
         let until = stream.counters(frame)?.tombstones;
         if until == self.since {
             return Ok(());
         }
         let past_holds = PastHolds::of(stream);
+        let (device, list_margin) = if self.has_list { (B256::ZERO, self.margin) } else { (target, 0) };
         let previous = past_holds.last_of(frame, device)?;
-        let past =
-            PastHold { first_day: self.first_day(), last_day: self.last_day(), since: self.since, until, previous };
-        past_holds.push(frame, device, past)
+        let (first_day, last_day) = self.days().into_inner();
+        let past = PastHold { first_day, last_day, since: self.since, until, previous, list_margin };
+        past_holds.push(frame, device, target, past)
     }
 
     /// Announces the members that lose some of this hold's time when `next` replaces it, or when it is released.
@@ -123,36 +136,43 @@ impl AgreementHold {
 
 impl Row for AgreementHold {
     fn key(&self) -> Key {
-        (self.id, B256::ZERO)
+        hold_key(self.id, self.has_list)
     }
 
     fn words(&self) -> [U256; 2] {
         let members = self.members.iter().copied().map(u64::from);
-        let mut fields = [self.from_time, self.to_time, self.since].into_iter().chain(members);
-        let id = self.id | U256::from(self.margin).wrapping_shl(MARGIN_SHIFT);
-        [pack(HOLD_BITS, std::array::from_fn(|_| fields.next().unwrap_or_default())), id]
+        let mut leading = [self.from_time, self.to_time, self.since].into_iter().chain(members);
+        let mut fields = HOLD_BITS.map(|_| leading.next().unwrap_or_default());
+        let [.., has_list] = &mut fields;
+        *has_list = self.has_list.into();
+        [pack(HOLD_BITS, fields), self.id | U256::from(self.margin).wrapping_shl(HOLD_MARGIN_SHIFT)]
     }
 
     fn from_words([fields, id]: [U256; 2]) -> Self {
-        let [from_time, to_time, since, members @ ..] = unpack(HOLD_BITS, fields);
+        let [from_time, to_time, since, members @ .., has_list] = unpack(HOLD_BITS, fields);
         let members = members.into_iter().filter(|member| *member != 0).map(narrow).collect();
-        let (id, margin) = split_id(id);
-        Self { id, from_time, to_time, margin, since, members }
+        let (id, margin) = split_hold_id(id);
+        Self { id, from_time, to_time, margin, since, members, has_list: has_list != 0 }
     }
 }
 
 /// The holds on one stream.
 pub(super) struct AgreementHolds {
+    stream: B256,
     /// The slot of the mapping from a device to its table of holds.
     by_device: U256,
     /// The slot of the mapping from a day to the table of the devices with holds that start on it.
     by_day: U256,
     start_days: NumberSet,
+    /// The slot of the mapping from the ID of a hold to its list.
+    held_lists: U256,
 }
 
 impl AgreementHolds {
     pub(super) fn of(stream: &StreamRecord) -> Self {
         Self {
+            stream: stream.name,
+            held_lists: stream.slot(HELD_LISTS),
             by_device: stream.slot(DEVICE_HOLDS),
             by_day: stream.slot(DAY_DEVICES),
             start_days: NumberSet::at(stream.slot(START_DAYS)),
@@ -165,6 +185,28 @@ impl AgreementHolds {
 
     fn starting_on(&self, frame: &mut Frame<'_>, day: u32) -> Result<Table<HeldDevice>> {
         frame.mapping_of(self.by_day, U256::from(day)).map(Table::at)
+    }
+
+    /// Returns the list of the hold with an ID.
+    fn list_of(&self, frame: &mut Frame<'_>, id: U256) -> Result<B256> {
+        let slot = frame.mapping_of(self.held_lists, id)?;
+        frame.load(THINGS_ADDRESS, slot).map(B256::from)
+    }
+
+    fn set_list(&self, frame: &mut Frame<'_>, id: U256, list: B256) -> Result<()> {
+        let slot = frame.mapping_of(self.held_lists, id)?;
+        frame.store(THINGS_ADDRESS, slot, list.into())
+    }
+
+    /// Returns the holds on lists, each with its list. No transaction calls this, because the work grows with the holds.
+    fn on_lists(&self, frame: &mut Frame<'_>) -> Result<Vec<(AgreementHold, B256)>> {
+        let holds = self.on_device(frame, B256::ZERO)?.rows(frame)?.into_iter().filter(|hold| hold.has_list);
+        holds.map(|hold| self.list_of(frame, hold.id).map(|list| (hold, list))).collect()
+    }
+
+    /// Returns the lists that have holds. No transaction calls this.
+    pub(super) fn lists(&self, frame: &mut Frame<'_>) -> Result<BTreeSet<B256>> {
+        Ok(self.on_lists(frame)?.into_iter().map(|(_, list)| list).collect())
     }
 
     /// Records that one more hold on a device starts on a day.
@@ -194,7 +236,8 @@ impl AgreementHolds {
     /// Returns the first day of a hold on the whole stream. No transaction calls this, because the work grows with the
     /// holds.
     pub(super) fn first_day_held_whole(&self, frame: &mut Frame<'_>) -> Result<Option<u32>> {
-        Ok(self.on_device(frame, B256::ZERO)?.rows(frame)?.iter().map(AgreementHold::first_day).min())
+        let holds = self.on_device(frame, B256::ZERO)?.rows(frame)?;
+        Ok(holds.iter().filter(|hold| !hold.has_list).map(AgreementHold::first_day).min())
     }
 
     /// Returns the next day on which a hold starts.
@@ -248,7 +291,21 @@ impl AgreementHolds {
         } else if !self.check(frame, [B256::ZERO, tombstone.device], &mut checked)? {
             return Ok(true);
         }
-        Ok(checked.values().flatten().any(|hold| hold.first_day() <= last_day && first_day <= hold.last_day()))
+
+        let is_reached = |days: RangeInclusive<u32>| first_day.max(*days.start()) <= last_day.min(*days.end());
+        let reached = Vec::from_iter(checked.values().flatten().filter(|hold| is_reached(hold.days())));
+        if tombstone.device.is_zero() || reached.len() > LISTS_SEARCHED_MAX || reached.iter().any(|it| !it.has_list) {
+            return Ok(!reached.is_empty());
+        }
+        let tags = BTreeSet::from([tombstone.device]);
+        for hold in reached {
+            let list = self.list_of(frame, hold.id)?;
+            let listed = device_lists(frame, self.stream).devices(list, Some(&tags))?;
+            if listed.iter().any(|device| is_reached(device.cut_days(&hold.days(), hold.margin))) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns whether an agreement entitles a member to challenge a device's part of a batch, or too many may.
@@ -266,7 +323,7 @@ impl AgreementHolds {
         Ok(!has_checked_all || checked.values().flatten().any(entitles))
     }
 
-    /// Returns the devices that have holds. No transaction calls this, because the work grows with the holds.
+    /// Returns the devices that have holds of their own. No transaction calls this, because the work grows with the holds.
     pub(super) fn devices(&self, frame: &mut Frame<'_>) -> Result<BTreeSet<B256>> {
         let mut devices = BTreeSet::new();
         let mut next = self.first_held_day(frame)?;
@@ -277,14 +334,24 @@ impl AgreementHolds {
         Ok(devices)
     }
 
-    /// Returns the readers that agreements add for some devices.
-    pub(super) fn readers(&self, frame: &mut Frame<'_>, devices: &BTreeSet<B256>) -> Result<Vec<Reader>> {
+    /// Returns the readers that agreements add for some devices, or with `None` for all.
+    pub(super) fn readers(&self, frame: &mut Frame<'_>, devices: Option<&BTreeSet<B256>>) -> Result<Vec<Reader>> {
         let mut readers = Vec::new();
-        for &device in devices {
-            for hold in self.on_device(frame, device)?.rows(frame)? {
-                let Range { start: from_time, end: to_time } = hold.shared();
-                let reader = |member| Reader { member, device, from_time, to_time, margin: hold.margin };
-                readers.extend(hold.members.iter().copied().map(reader));
+        let mut add = |hold: &AgreementHold, device: B256, Range { start: from_time, end: to_time }| {
+            let reader = |member| Reader { member, device, from_time, to_time, margin: hold.margin };
+            readers.extend(hold.members.iter().copied().map(reader));
+        };
+        for device in devices.cloned().map_or_else(|| self.devices(frame), Ok)? {
+            for hold in self.on_device(frame, device)?.rows(frame)?.iter().filter(|hold| !hold.has_list) {
+                add(hold, device, hold.shared());
+            }
+        }
+        for (hold, list) in self.on_lists(frame)? {
+            for device in device_lists(frame, self.stream).devices(list, devices)? {
+                let shared = device.cut(&hold.shared());
+                if !shared.is_empty() {
+                    add(&hold, device.tag, shared);
+                }
             }
         }
         Ok(readers)
@@ -295,24 +362,30 @@ impl AgreementHolds {
 pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> Result<()> {
     check_limit(Limit::HoldReaders, call.readers.len(), frame.rules().limits.hold_readers_max)?;
     let stream = StreamRecord::load(frame, call.stream)?;
-    let (id, margin) = if frame.rules().features.narrow_holds { split_id(call.id) } else { (call.id, 0) };
-    let device = stream.selection(frame, call.device)?;
+    let (id, margin) = if frame.rules().features.narrow_holds { split_hold_id(call.id) } else { (call.id, 0) };
+    let target = stream.selection(frame, call.device)?;
+    let has_list = margin > 0 && is_device_list(target);
+    let device = if has_list { B256::ZERO } else { target };
     let from_time = call.fromTime;
     let to_time = call.toTime.min(TIME_MAX);
     let holds = AgreementHolds::of(&stream);
     let table = holds.on_device(frame, device)?;
-    let replaced = table.get(frame, (id, B256::ZERO))?;
+    let replaced = table.get(frame, hold_key(id, has_list))?;
+    let old_target = if has_list { holds.list_of(frame, id)? } else { target };
 
     // A hold without readers or without a duration is the way to release one.
     if call.readers.is_empty() || from_time >= to_time {
         if let Some(released) = replaced {
             table.remove(frame, released.key())?;
             holds.remove_start(frame, device, released.first_day())?;
-            released.end_days(frame, &stream, device)?;
+            if has_list {
+                holds.set_list(frame, id, B256::ZERO)?;
+            }
+            released.end_days(frame, &stream, old_target)?;
             stream.retain_again(frame, released.first_day())?;
-            released.end_access(frame, stream.name, device, None)?;
+            released.end_access(frame, stream.name, old_target, None)?;
             stream.revise(frame)?;
-            frame.emit(THINGS_ADDRESS, &HoldReleased { stream: stream.name, id, device })?;
+            frame.emit(THINGS_ADDRESS, &HoldReleased { stream: stream.name, id, device: old_target })?;
         }
         return Ok(());
     }
@@ -320,7 +393,7 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
     let since = stream.counters(frame)?.tombstones;
     let from_time = from_time.saturating_sub(margin.into());
     let to_time = to_time.saturating_add(margin.into()).min(TIME_MAX);
-    let mut hold = AgreementHold { id, from_time, to_time, margin, since, members: BTreeSet::new() };
+    let mut hold = AgreementHold { id, from_time, to_time, margin, since, members: BTreeSet::new(), has_list };
     for account in call.readers {
         // Only the member's nodes read, so it does not matter who controls a contract or a revoked account.
         hold.members.extend(governance::unexpelled_member(frame, account)?);
@@ -329,40 +402,45 @@ pub(in crate::things) fn set_hold(frame: &mut Frame<'_>, call: setHoldCall) -> R
     let settings = stream.settings(frame)?;
     hold.members.remove(&settings.member);
     // A reader does not know the devices of a whole fleet, so it could not ask for their nearest readings.
-    if device.is_zero() && settings.is_fleet {
+    if target.is_zero() && settings.is_fleet {
         hold.margin = 0;
     }
     let Range { start: from_time, end: to_time } = hold.shared();
 
+    let event =
+        |member| HoldSet { stream: stream.name, member, id, device: target, fromTime: from_time, toTime: to_time };
     match replaced {
         Some(replaced) => {
             // Nodes follow the readers by their events, so the loss of the last one needs an event too.
             if hold.members.is_empty() && !replaced.members.is_empty() {
-                let event =
-                    HoldSet { stream: stream.name, member: 0, id, device, fromTime: from_time, toTime: to_time };
-                frame.emit(THINGS_ADDRESS, &event)?;
+                frame.emit(THINGS_ADDRESS, &event(0))?;
             }
-            replaced.end_access(frame, stream.name, device, Some(&hold))?;
-            if hold.first_day() == replaced.first_day() && hold.last_day() == replaced.last_day() {
+            // Any device can lose time with another list, and days with another margin.
+            let keeps_devices = target == old_target;
+            let changes_list = !keeps_devices || (has_list && hold.margin != replaced.margin);
+            replaced.end_access(frame, stream.name, old_target, keeps_devices.then_some(&hold))?;
+            if hold.days() == replaced.days() && !changes_list {
                 hold.since = replaced.since;
             } else {
-                replaced.end_days(frame, &stream, device)?;
+                replaced.end_days(frame, &stream, old_target)?;
             }
             if hold.first_day() != replaced.first_day() {
                 holds.add_start(frame, device, hold.first_day())?;
                 holds.remove_start(frame, device, replaced.first_day())?;
             }
-            if hold.first_day() > replaced.first_day() || hold.last_day() < replaced.last_day() {
+            if changes_list || hold.first_day() > replaced.first_day() || hold.last_day() < replaced.last_day() {
                 stream.retain_again(frame, replaced.first_day())?;
             }
         }
         None => holds.add_start(frame, device, hold.first_day())?,
     }
     table.put(frame, &hold)?;
+    if has_list {
+        holds.set_list(frame, id, target)?;
+    }
 
     for member in hold.members {
-        let event = HoldSet { stream: stream.name, member, id, device, fromTime: from_time, toTime: to_time };
-        frame.emit(THINGS_ADDRESS, &event)?;
+        frame.emit(THINGS_ADDRESS, &event(member))?;
     }
     stream.revise(frame)
 }

@@ -3,7 +3,7 @@
 //! Neither waits for an agreement. A tombstone spares the devices and days that agreements hold when it is made, which
 //! nodes read from the [`HoldHistory`]. Once an agreement has released them, another tombstone follows. Each one makes
 //! nodes rewrite files, so a tombstone that may still spare something follows only on a later day.
-use super::{Key, Row, StreamRecord, Table, abi, agreement_holds::AgreementHolds, past_holds::PastHolds};
+use super::{Key, Row, StreamRecord, Table, abi, agreement_holds::AgreementHolds, device_lists, past_holds::PastHolds};
 use crate::{
     Frame,
     error::{check_limit, no_value},
@@ -14,10 +14,11 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     IPrecompile::Limit,
     private::{
-        HoldHistory, Tombstone, day_of,
+        HoldHistory, Tombstone, day_of, is_device_list,
         layout::{Counters, narrow, pack, unpack},
     },
 };
+use std::collections::BTreeSet;
 
 const PENDING_ERASURES: u64 = 15;
 const ERASURE_BITS: [usize; 4] = [64, 32, 32, 64];
@@ -220,8 +221,20 @@ pub fn hold_history(frame: &mut Frame<'_>, stream: B256, tombstones: &[Tombstone
     if let Some(oldest) = sparing.filter(|tombstone| tombstone.device.is_zero()).map(|tombstone| tombstone.index).min()
     {
         let record = StreamRecord::load(frame, stream)?;
-        devices.extend(AgreementHolds::of(&record).devices(frame)?);
+        let holds = AgreementHolds::of(&record);
+        devices.extend(holds.devices(frame)?);
+        devices.extend(holds.lists(frame)?);
         devices.extend(PastHolds::of(&record).devices_after(frame, oldest)?);
+
+        // The versions of a list have most of their pages in common.
+        let mut lists = device_lists(frame, stream);
+        let mut pages = BTreeSet::new();
+        for list in devices.iter().filter(|it| is_device_list(**it)) {
+            pages.extend(lists.pages(*list)?);
+        }
+        for page in pages {
+            devices.extend(lists.page(page)?.into_iter().map(|it| it.tag));
+        }
     }
     hold_history_of(frame, stream, &devices, tombstones)
 }

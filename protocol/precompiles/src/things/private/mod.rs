@@ -13,12 +13,14 @@
 //!   +15     table of pending erasures                                    erasure.rs
 //!   +19-21  the holds of agreements                                      agreement_holds.rs
 //!   +22-23  the past holds, which old tombstones spare                   past_holds.rs
+//!   +24-26  the lists of devices that holds can name                     device_lists.rs
 //!   +32     the batches that have left the state                         stream.rs
 //! ```
 mod agreement_holds;
 mod batches;
 mod challenges;
 mod decoder;
+mod device_lists;
 mod erasure;
 mod past_holds;
 mod readers;
@@ -30,6 +32,8 @@ pub(super) use agreement_holds::set_hold;
 pub use batches::{batch, sequence};
 pub use challenges::{Challenge, challenges, is_disputed};
 pub use decoder::Decoder;
+pub use device_lists::device_lists;
+pub(super) use device_lists::{covers_devices, define_device_list};
 pub use erasure::{
     PendingErasure, can_expire, first_overdue_day, hold_history, hold_history_of, pending_erasures, tombstones,
 };

@@ -32,11 +32,12 @@ impl PastHolds {
         Ok(frame.load(THINGS_ADDRESS, slot)?.saturating_to())
     }
 
-    /// Appends a hold, whose `previous` must be the result of [`Self::last_of`].
-    pub(super) fn push(&self, frame: &mut Frame<'_>, device: B256, hold: PastHold) -> Result<()> {
+    /// Appends a hold, whose `previous` must be the result of [`Self::last_of`]. `target` is the device, or the list of a
+    /// hold in the chain of device zero.
+    pub(super) fn push(&self, frame: &mut Frame<'_>, device: B256, target: B256, hold: PastHold) -> Result<()> {
         let position = self.count(frame)?;
         let first = frame.elements(self.list)?;
-        store_pair(frame, first, position, [hold.word(), device.into()])?;
+        store_pair(frame, first, position, [hold.word(), target.into()])?;
 
         let number = U256::from(position.saturating_add(1));
         frame.store(THINGS_ADDRESS, self.list, number)?;
@@ -63,8 +64,8 @@ impl PastHolds {
         Ok(self.device_if_after(frame, last, tombstone)?.is_some())
     }
 
-    /// Returns the devices of the holds that have ended after a tombstone. No transaction calls this, because the work
-    /// grows with the holds.
+    /// Returns the devices and lists of the holds that have ended after a tombstone. No transaction calls this, because
+    /// the work grows with the holds.
     pub(super) fn devices_after(&self, frame: &mut Frame<'_>, tombstone: u64) -> Result<BTreeSet<B256>> {
         let mut devices = BTreeSet::new();
         let mut number = self.count(frame)?;

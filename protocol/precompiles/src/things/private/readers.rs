@@ -124,17 +124,15 @@ pub(super) fn reader_of(frame: &mut Frame<'_>, call: abi::readerOfCall) -> Resul
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn readers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Reader>> {
     let stream = StreamRecord::load(frame, stream)?;
-    let holds = AgreementHolds::of(&stream);
-    let devices = holds.devices(frame)?;
-    Ok([stream.reader_table().rows(frame)?, holds.readers(frame, &devices)?].concat())
+    Ok([stream.reader_table().rows(frame)?, AgreementHolds::of(&stream).readers(frame, None)?].concat())
 }
 
-/// Returns the [`readers`] whose device is one of these. It reads no holds on other devices.
+/// Returns the [`readers`] whose device is one of these. It reads no holds on other single devices.
 ///
 /// # Errors
 /// Returns an error if the stream does not exist or the state cannot be read.
 pub fn readers_of(frame: &mut Frame<'_>, stream: B256, devices: &BTreeSet<B256>) -> Result<Vec<Reader>> {
     let stream = StreamRecord::load(frame, stream)?;
     let granted = stream.reader_table().rows(frame)?.into_iter().filter(|reader| devices.contains(&reader.device));
-    Ok(granted.chain(AgreementHolds::of(&stream).readers(frame, devices)?).collect())
+    Ok(granted.chain(AgreementHolds::of(&stream).readers(frame, Some(devices))?).collect())
 }

@@ -1,6 +1,10 @@
 //! Amendments that change or end an agreement, and who must sign them.
 use super::*;
 use abi::AmendmentFault::{Decided, Fixed, NotPending, Order, Outdated};
+use pervade_contracts::{
+    ISettlement::defineDeviceListCall,
+    private::{ListedDevice, device_list_id, device_page_hash},
+};
 
 #[test]
 fn an_amendment_replaces_the_offer_once_both_parties_have_signed() {
@@ -298,6 +302,58 @@ fn the_parties_cannot_read_another_private_device_without_its_owner() {
     assert_eq!(deal.readers(), [spans(1), spans(2)].concat());
     deal.agree_at(0, Stage::Open, &[(1, 0)]);
     assert!(deal.readers().is_empty());
+}
+
+/// Defines a list for the first stream, in which the devices are shared until these Unix seconds.
+fn list_until(deal: &mut Deal, ends: &[u64]) -> B256 {
+    let device = |(until, number): (&u64, u8)| ListedDevice { tag: B256::repeat_byte(number), from: 0, until: *until };
+    let page = Vec::from_iter(ends.iter().zip(1..).map(device));
+    let stream = deal.offer.streams[0].stream;
+    let call = defineDeviceListCall { stream, pages: vec![device_page_hash(&page)], newPages: vec![page] };
+    deal.harness.send(SUPPLIER, THINGS_ADDRESS, U256::ZERO, &call).unwrap()
+}
+
+#[test]
+fn an_amendment_replaces_a_list_and_needs_the_owner_only_if_that_shares_more() {
+    let mut deal = Deal::new(1).private(OPERATOR);
+    let swap = START + 10;
+    let [first, shorter, longer] = [&[0, 0][..], &[swap, 0], &[0, 0, 0]].map(|ends| list_until(&mut deal, ends));
+    deal.offer.streams[0].device = first;
+    deal.propose(1).unwrap();
+    deal.consent(OPERATOR).unwrap();
+    deal.accept(CUSTOMER, 1).unwrap();
+    let end = START + PERIOD + 1;
+    assert_eq!(deal.readers(), [(1, START, end), (1, START, end), (2, START, end), (2, START, end)]);
+
+    let wider = deal.suggest(SUPPLIER, |offer| offer.streams[0].device = longer);
+    assert_eq!(deal.awaited(&wider), [CUSTOMER, OPERATOR]);
+    let narrower = deal.suggest(SUPPLIER, |offer| offer.streams[0].device = shorter);
+    deal.sign(&narrower).unwrap();
+    assert_eq!(deal.readers(), [(1, START, swap + 1), (1, START, end), (2, START, swap + 1), (2, START, end)]);
+
+    let whole_fleet = deal.draft(SUPPLIER, |offer| offer.streams[0].device = B256::ZERO);
+    fails(deal.amend(&whole_fleet), &invalid(Order));
+    deal.agree_at(0, Stage::Open, &[(1, 0)]);
+    assert!(deal.readers().is_empty());
+}
+
+#[test]
+fn an_offer_can_share_only_one_defined_list_of_a_stream_and_needs_a_margin_for_it() {
+    let propose = |change: fn(&mut Offer, B256)| {
+        let mut deal = Deal::new(1).private(SUPPLIER);
+        let [list, other] = [&[0][..], &[0, 0]].map(|ends| list_until(&mut deal, ends));
+        deal.offer.streams[0].device = list;
+        deal.with(|offer| change(offer, other)).propose(1)
+    };
+    assert_eq!(propose(|_, _| ()), Ok(()));
+    let changes: [fn(&mut Offer, B256); 3] = [
+        |it, _| it.streams[0].device = device_list_id(&[B256::ZERO]),
+        |it, _| it.timing.marginSeconds = 0,
+        |it, device| it.streams.push(SharedStream { device, ..it.streams[0].clone() }),
+    ];
+    for change in changes {
+        fails(propose(change), &abi::InvalidOffer { fault: abi::OfferFault::DeviceList });
+    }
 }
 
 #[test]

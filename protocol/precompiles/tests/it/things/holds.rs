@@ -6,10 +6,15 @@ use pervade_chainspec::{MemberConfig, PervadeConfig};
 use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded, NotAuthorized},
     IPrivateStreams as abi,
-    ISettlement::{UnderAgreement, setHoldCall, startDeadlineCall},
+    ISettlement::{
+        InvalidDeviceList, UnderAgreement, coversDevicesCall, defineDeviceListCall, setHoldCall, startDeadlineCall,
+    },
     IThings, Rules,
     addresses::{AGREEMENTS_ADDRESS, THINGS_ADDRESS},
-    private::{BatchHeader, DAY_SECONDS, DEVICE_EXCEPTIONS_MAX, SparedDays},
+    private::{
+        BatchHeader, COMPARED_DEVICES_MAX, DAY_SECONDS, DEVICE_EXCEPTIONS_MAX, LIST_PAGES_MAX, ListedDevice,
+        PAGE_DEVICES_MAX, SparedDays, device_list_id, device_page_hash, device_pages, layout::HOLD_MARGIN_SHIFT,
+    },
 };
 use pervade_evm_ext::test_utils::{Failure, Harness, forwarder};
 use pervade_precompiles::things::private::{self, Scope};
@@ -367,4 +372,132 @@ fn long_gas_does_not_grow_with_twenty_thousand_holds_on_a_fleet() {
     assert_eq!(fleet.last_tombstone().1, Vec::from_iter((1..=20_000).map(|device| (device, 10..12))));
     assert_eq!(fleet.spared(3, 9_999), [(9_999, 10..12)]);
     assert!(fleet.harness.gas_used < 100_000, "{}", fleet.harness.gas_used);
+}
+
+/// Returns devices that are listed for all of a hold's time.
+fn listed(numbers: impl IntoIterator<Item = u64>) -> Vec<ListedDevice> {
+    numbers.into_iter().map(|number| ListedDevice { tag: tag(number), from: 0, until: 0 }).collect()
+}
+
+impl Fleet {
+    /// Defines a list, with one call for each page.
+    fn define(&mut self, pages: &[&[ListedDevice]]) -> Result<B256, Failure> {
+        let stream = self.stream;
+        self.harness.gas_limit = 1 << 24;
+        for page in pages {
+            let call = defineDeviceListCall { stream, newPages: vec![page.to_vec()], pages: Vec::new() };
+            send(&mut self.harness, OTHER, &call)?;
+        }
+        let pages = pages.iter().map(|page| device_page_hash(page)).collect();
+        send(&mut self.harness, OTHER, &defineDeviceListCall { stream, newPages: Vec::new(), pages })
+    }
+
+    /// Sets a hold with a margin of one day on a device or a list, for some Unix seconds.
+    fn hold_narrowly(&mut self, device: B256, time: Range<u64>) {
+        let id = U256::ONE | (U256::from(DAY_SECONDS) << HOLD_MARGIN_SHIFT);
+        let call =
+            setHoldCall { id, device, fromTime: time.start, toTime: time.end, ..self.call(0, 0, 0..0, &[OTHER]) };
+        self.harness.send(OTHER, AGREEMENTS_ADDRESS, U256::ZERO, &call).unwrap();
+    }
+
+    /// Returns the readers of some devices or of all, ordered by device.
+    fn readers(&mut self, devices: Option<[u64; 3]>) -> Vec<private::Reader> {
+        let stream = self.stream;
+        let readers = self.harness.as_protocol(THINGS_ADDRESS, |frame| match devices {
+            Some(numbers) => private::readers_of(frame, stream, &numbers.map(tag).into()),
+            None => private::readers(frame, stream),
+        });
+        let mut readers = readers.unwrap();
+        readers.sort_by_key(|it| it.device);
+        readers
+    }
+}
+
+#[test]
+fn a_hold_on_a_list_shares_and_spares_the_same_as_a_hold_on_each_device() {
+    let day = |number: u64| number * DAY_SECONDS;
+    let first = listed(1..=300);
+    // Device 7 leaves at noon on day 103, device 8 leaves the list, and device 301 joins on day 105.
+    let mut second = listed((1..=301).filter(|number| *number != 8));
+    second[6].until = day(103) + DAY_SECONDS / 2;
+    second[299].from = day(105);
+    assert_eq!(device_pages(&first).len(), 2);
+
+    let [mut by_list, mut by_device] = [Fleet::new(), Fleet::new()];
+    let mut outcomes = Vec::new();
+    for (devices, time) in [(&first, day(100)..day(110)), (&second, day(100)..day(110)), (&second, 0..0)] {
+        let list = by_list.define(&device_pages(devices)).unwrap();
+        by_list.hold_narrowly(list, time.clone());
+        by_device.hold_narrowly(tag(8), 0..0);
+        devices.iter().for_each(|it| by_device.hold_narrowly(it.tag, it.cut(&time)));
+
+        for selected in [None, Some([7, 301, 999])] {
+            assert_eq!(by_list.readers(selected), by_device.readers(selected));
+        }
+        let erasures = [(0, 103), (0, 108), (7, 104), (7, 105), (8, 105), (301, 103), (301, 104), (999, 105)];
+        let [complete, control] =
+            [&mut by_list, &mut by_device].map(|fleet| erasures.map(|(device, day)| fleet.erases(device, day)));
+        assert_eq!(complete, control);
+        outcomes.push((by_list.readers(None).len(), complete));
+    }
+    assert_eq!(
+        outcomes,
+        [
+            (300, [false, false, false, false, false, true, true, true]),
+            (300, [false, false, false, true, true, true, false, true]),
+            (0, [true; 8]),
+        ]
+    );
+
+    // The holds have ended, and each tombstone still has the exceptions of its time.
+    for index in 0..3 * 8 {
+        assert_eq!(by_list.tombstone(index), by_device.tombstone(index), "tombstone {index}");
+        for device in [1, 7, 8, 256, 301, 999] {
+            assert_eq!(by_list.spared(index, device), by_device.spared(index, device), "{index}, device {device}");
+        }
+    }
+    assert_eq!([0, 8].map(|index| by_list.spared(index, 7)), [[(7, 99..111)], [(7, 99..105)]]);
+}
+
+#[test]
+fn a_list_has_ascending_devices_within_the_limits() {
+    let mut fleet = Fleet::new();
+    let is_refused = |result: Result<B256, Failure>| result.is_err_and(|it| it.is(&InvalidDeviceList {}));
+    let named = |tag| vec![ListedDevice { tag, from: 0, until: 0 }];
+    let too_long = listed(1..=PAGE_DEVICES_MAX as u64 + 1);
+    let wide = [B256::ZERO, fleet.stream, device_list_id(&[])].map(named);
+    for page in [listed([2, 1]), listed([1, 1]), Vec::new(), too_long.clone()].iter().chain(&wide) {
+        assert!(is_refused(fleet.define(&[page])), "{page:?}");
+    }
+    assert!(is_refused(fleet.define(&[&listed([1, 3]), &listed([3, 4])])));
+    let unknown = defineDeviceListCall { stream: fleet.stream, newPages: Vec::new(), pages: vec![tag(1)] };
+    assert!(is_refused(send(&mut fleet.harness, OTHER, &unknown)));
+
+    let singles = Vec::from_iter(too_long.chunks(1));
+    assert!(is_refused(fleet.define(&singles[..=LIST_PAGES_MAX])));
+    fleet.define(&singles[..LIST_PAGES_MAX]).unwrap();
+    let full = &too_long[..PAGE_DEVICES_MAX];
+    assert_eq!(fleet.define(&[full]).unwrap(), device_list_id(&[device_page_hash(full)]));
+}
+
+#[test]
+fn a_list_covers_another_only_if_that_shares_no_more_and_differs_in_few_pages() {
+    let mut fleet = Fleet::new();
+    let mut covers = |outer: &[ListedDevice], inner: &[ListedDevice]| {
+        let [outer, inner] = [outer, inner].map(|it| fleet.define(&device_pages(it)).unwrap());
+        let call = coversDevicesCall { stream: fleet.stream, outer, inner };
+        send(&mut fleet.harness, OTHER, &call).unwrap()
+    };
+    let during = |from, until| [ListedDevice { tag: tag(1), from, until }];
+    let inner = [(5, 9), (6, 8), (4, 9), (5, 10), (5, 0)];
+    assert_eq!(
+        inner.map(|(from, until)| covers(&during(5, 9), &during(from, until))),
+        [true, true, false, false, false]
+    );
+    assert_eq!([covers(&listed(1..=3), &listed(1..=2)), covers(&listed(1..=2), &listed(1..=3))], [true, false]);
+
+    // The common pages do not count.
+    let most = COMPARED_DEVICES_MAX as u64;
+    assert_eq!([most, most + 1].map(|count| covers(&listed(1..=count), &[])), [true, false]);
+    assert!(covers(&listed(1..=most + 1), &listed(1..=most)));
 }

@@ -212,3 +212,45 @@ pub(in crate::replay::script) fn record_deadlines(chain: &mut Recorder) {
         }
     });
 }
+
+/// Takes an agreement on a list of devices through erasures, and through an amendment that replaces the list.
+pub(in crate::replay::script) fn record_lists(chain: &mut Recorder) {
+    let stream = Stream::register(chain, 114, true).name;
+    let define = |ends: &[u64]| {
+        let device =
+            |(until, number): (&u64, usize)| hashes::ListedDevice { tag: word(number), from: 0, until: *until };
+        let page = Vec::from_iter(ends.iter().zip(1..).map(device));
+        ISettlement::defineDeviceListCall { stream, pages: vec![hashes::device_page_hash(&page)], newPages: vec![page] }
+    };
+    chain.send(OTHER, define(&[])).gives("InvalidDeviceList");
+    let start = chain.now;
+    let outer = chain.get(OTHER, define(&[0, 0]));
+    let inner = chain.get(OTHER, define(&[start + 50, 0]));
+    assert!(chain.get(OTHER, ISettlement::coversDevicesCall { stream, outer, inner }));
+
+    // The arbiter has consented by its policy in an earlier segment.
+    let mut first = offer(chain, stream, outer);
+    first.timing.boundaries = vec![start, start + 3 * 86_400];
+    let reviewed = abi::Reviewed::default;
+    let deposit = U256::from(DEPOSIT);
+    send(
+        chain,
+        OWNER,
+        abi::proposeCall { offer: first.clone(), periods: 1, annex: Bytes::new(), reviewed: reviewed() },
+    )
+    .value(deposit);
+    send(chain, OTHER, abi::acceptCall { offer: first.clone(), periods: 1, reviewed: reviewed() })
+        .value(deposit)
+        .gives("HoldSet");
+    let day = hashes::day_of(start) + 2;
+    let erase = |number| eraseCall { stream, device: word(number), firstDay: day, lastDay: day };
+    assert_eq!([1, 3].map(|number| chain.get(OWNER, erase(number)).isComplete), [false, true]);
+
+    let mut shorter = amendment(chain, 3, &first);
+    shorter.streams[0].device = inner;
+    let offer = shorter.clone();
+    send(chain, OWNER, abi::amendCall { current: first, offer, periods: 1, annex: Bytes::new(), reviewed: reviewed() });
+    send(chain, OTHER, abi::acceptCall { offer: shorter, periods: 1, reviewed: reviewed() }).gives("AccessEnded");
+    assert!(chain.get(OWNER, erase(1)).isComplete);
+    assert_eq!(chain.get(OUTSIDER, tombstoneOfCall { stream, index: 0, device: word(1) }).spared.len(), 1);
+}

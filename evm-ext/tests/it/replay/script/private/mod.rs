@@ -10,7 +10,7 @@ mod reports;
 mod signatures;
 mod streams;
 
-pub(super) use agreements::{record as record_agreements, record_deadlines};
+pub(super) use agreements::{record as record_agreements, record_deadlines, record_lists};
 pub(super) use commands::record as record_commands;
 pub(super) use corrections::record as record_corrections;
 pub(super) use counts::record as record_counts;
