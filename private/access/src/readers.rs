@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use pervade_contracts::{
     IPrivateStreams::ReaderSet,
     ISettlement::{HoldReleased, HoldSet},
+    private::is_device_list,
 };
 use pervade_evm_ext::private::{PrivateState, Reader};
 use pervade_semantics::MappingCache;
@@ -75,7 +76,8 @@ impl ReaderCache {
     }
 }
 
-/// Returns the devices whose readers these blocks may have changed, or `None` if the node lacks one of the blocks.
+/// Returns the devices whose readers these blocks may have changed. It returns `None` if the node lacks one of the
+/// blocks, or if they have changed a hold on a list.
 fn changed_devices(
     storage: &Storage,
     stream: B256,
@@ -99,5 +101,5 @@ fn changed_devices(
             }
         }
     }
-    Ok(Some(devices))
+    Ok(Some(devices).filter(|all| !all.iter().copied().any(is_device_list)))
 }

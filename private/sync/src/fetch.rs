@@ -4,7 +4,7 @@ use crate::{
     chain::{Head, is_registered},
     service::PrivateService,
     settle::record_tombstones,
-    wire::{Request, decode_response},
+    wire::{Request, decode_response, names_many},
 };
 use alloy_primitives::B256;
 use bytes::Bytes;
@@ -211,7 +211,8 @@ impl Fetcher {
     /// Stores batches without the messages that are erased. It does not wait for the erasures themselves, or an owner
     /// could keep a breach from its readers by erasing other devices.
     ///
-    /// The owner also stores less than it has asked for, and then sets `has_parts` if any message is new.
+    /// The owner and a reader of many devices also store less than they have asked for, and then set `has_parts` if any
+    /// message is new.
     fn import(
         &self,
         job: &Job,
@@ -235,7 +236,7 @@ impl Fetcher {
         }
         let is_owner = self.service.progress.borrow().member == Some(job.owner);
         stored.extend(self.batches(job, scope, &lacking, transport, &mut |commitment, bytes| {
-            if !is_owner {
+            if !is_owner && !names_many(scope) {
                 store.import(job.stream, commitment, scope, &job.access, bytes)?;
                 return Ok(true);
             }

@@ -26,6 +26,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The most zones that are searched again after a fetch without first reading which devices it has brought.
+const BLIND_SEARCHES_MAX: usize = 16;
+
 /// Returns the zone of an edge of a reader, as a grant to that reader.
 pub(crate) fn zone(
     head: &mut Head<'_>,
@@ -40,7 +43,7 @@ pub(crate) fn zone(
 
 /// The zones on one side of a member's holds on one stream.
 ///
-/// A request is refused if it names a device whose zone is still too long. On one side, the batch that is nearest to the
+/// A request for a few devices is refused if it names one whose zone is still too long. On one side, the batch that is nearest to the
 /// edges has no such device. The zones of both sides could block each other.
 pub(crate) struct Zones {
     stream: B256,
@@ -56,6 +59,8 @@ pub(crate) struct Zones {
     /// The batches that have not been examined yet. The last range is examined first, from its end.
     unscanned: Vec<RangeInclusive<u64>>,
     backlog: Backlog,
+    /// The batches of which any job may have stored messages since the last update.
+    stored: Vec<Commitment>,
     /// The batches of the requests that have ended since the last update.
     answered: Vec<u64>,
     is_fetching: bool,
@@ -73,6 +78,7 @@ impl Zones {
             access: Access::default(),
             unscanned: Vec::new(),
             backlog: Backlog::new(retry_interval, now),
+            stored: Vec::new(),
             answered: Vec::new(),
             is_fetching: false,
         }
@@ -126,11 +132,33 @@ impl Zones {
 
     /// Notes that any job may have stored messages of some batches.
     pub(crate) fn on_stored(&mut self, commitments: &[Commitment]) {
-        let has_news = |zone: &Reader| {
+        if !self.edges.is_empty() {
+            self.stored.extend_from_slice(commitments);
+        }
+    }
+
+    /// Marks the zones that the stored batches can have shortened.
+    fn mark_stored(&mut self, store: &Store) -> Result<()> {
+        if self.stored.is_empty() {
+            return Ok(());
+        }
+        let is_touched = |zone: &Reader| {
             let from_ms = zone.from_time.saturating_mul(1_000);
-            commitments.iter().any(|it| it.header.span().touches(from_ms, zone.to_time.saturating_mul(1_000)))
+            self.stored.iter().any(|it| it.header.span().touches(from_ms, zone.to_time.saturating_mul(1_000)))
         };
-        self.stale.extend(self.edges.iter().filter(|(_, zone)| has_news(zone)).map(|(key, _)| *key));
+        let mut touched = Vec::from_iter(self.edges.iter().filter(|(_, zone)| is_touched(zone)).map(|(key, _)| *key));
+        // A batch has few of a large agreement's devices.
+        if touched.len() > BLIND_SEARCHES_MAX {
+            let mut devices = BTreeSet::from([B256::ZERO]);
+            for commitment in &self.stored {
+                let messages = store.batch(self.stream, commitment.number)?.into_iter().flatten();
+                devices.extend(messages.map(|it| it.position.device));
+            }
+            touched.retain(|(device, _)| devices.contains(device));
+        }
+        self.stale.extend(touched);
+        self.stored.clear();
+        Ok(())
     }
 
     /// Notes that a job of [`Self::next_batches`] has ended. The next update finds out what it has achieved.
@@ -146,6 +174,7 @@ impl Zones {
             self.early.pop_first();
             self.stale.insert((device, edge));
         }
+        self.mark_stored(context.store)?;
         let has_changed = self.find_zones(context, info)?;
 
         while let Some(number) = self.answered.last().copied() {

@@ -5,7 +5,7 @@ use crate::{
     neighbors::zone,
     service::PrivateService,
     settle::{record_tombstones, settle_staged},
-    wire::{LENGTH_BYTES, Request, append_item},
+    wire::{LENGTH_BYTES, Request, append_item, names_many},
 };
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
@@ -13,9 +13,9 @@ use pervade_contracts::private::{BatchHeader, PrivateStream, Side};
 use pervade_evm_ext::private::Reader;
 use pervade_p2p::limits::{PRIVATE_RESPONSE_BYTES_MAX, REQUESTS_IN_MAX};
 use pervade_private_access::NeighborSearch;
-use pervade_private_store::{BATCH_MESSAGES_MAX, Scope, Store};
+use pervade_private_store::{Access, BATCH_MESSAGES_MAX, Scope, Store};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::mpsc::{self, TrySendError},
     thread,
 };
@@ -128,23 +128,30 @@ fn export(
         scopes.any(|allowed| covers(&allowed, requested))
     };
     let may_read = |members: &[u32], batch: &BatchHeader| covers_any(&readers, members, batch);
+    // Only version 4 has margins, and the nodes of earlier releases take nothing but what they have asked for.
+    let is_inexact = names_many(requested) && granted.iter().any(|it| it.margin > 0 && members.contains(&it.member));
 
     let mut response = Vec::new();
     let mut messages = 0u64;
     for number in batches {
+        let header = head.state.batch(id, *number)?;
         let mut item = None;
-        if let Some(batch) = head.state.batch(id, *number)?.filter(|batch| may_read(members, batch)) {
+        if let Some(batch) = header.as_ref().filter(|_| is_inexact) {
+            let scopes = members.iter().filter_map(|member| scope(stream, &readers, *member, batch));
+            item = export_for_many(store, id, *number, requested, scopes, &access)?;
+        }
+        if let Some(batch) = header.as_ref().filter(|batch| item.is_none() && may_read(members, batch)) {
             item = store.export(id, *number, requested, &access)?;
             // A party that lacks a neighbor must still be able to show the arbiter the readings of the shared time.
-            if item.is_none() && !zones.is_empty() && covers_any(&granted, members, &batch) {
+            if item.is_none() && !zones.is_empty() && covers_any(&granted, members, batch) {
                 item = store.export(id, *number, requested, &own_access)?;
             }
             // An owner that has lost a batch takes any part. It asks a reader of single devices for those separately.
-            if item.is_none() && members.contains(&stream.member) && may_read(own.as_slice(), &batch) {
+            if item.is_none() && members.contains(&stream.member) && may_read(own.as_slice(), batch) {
                 item = store.export_held(id, *number, requested)?;
             }
-            messages += item.as_ref().map_or(0, |_| u64::from(batch.count));
         }
+        messages += header.filter(|_| item.is_some()).map_or(0, |batch| u64::from(batch.count));
         if response.len() + LENGTH_BYTES + item.as_ref().map_or(0, Vec::len) > PRIVATE_RESPONSE_BYTES_MAX {
             break;
         }
@@ -156,7 +163,36 @@ fn export(
     Ok(response)
 }
 
-/// Returns the [zones](crate::neighbors) of `members` that can be in the requested part of some batches.
+/// Answers a request for many devices by a reader with some `scopes`, if there is a better answer than the exact one.
+///
+/// A whole batch needs no proof for each device that it lacks. And a reader learns where the zones of its devices end
+/// only from the batches, so a refusal would let it advance by one batch per request.
+fn export_for_many(
+    store: &Store,
+    id: B256,
+    batch: u64,
+    requested: &Scope,
+    scopes: impl Iterator<Item = Scope>,
+    access: &Access,
+) -> Result<Option<Vec<u8>>> {
+    let Scope::Devices(requested) = requested else { return Ok(None) };
+    let mut allowed = BTreeSet::new();
+    for scope in scopes {
+        let Scope::Devices(mut tags) = scope else { return Ok(None) };
+        allowed.append(&mut tags);
+    }
+    let part = requested & &allowed;
+    if part.is_empty() {
+        return Ok(None);
+    }
+    match store.export_whole(id, batch, &allowed, access)? {
+        None if part.len() < requested.len() => Ok(store.export(id, batch, &Scope::Devices(part), access)?),
+        whole => Ok(whole),
+    }
+}
+
+/// Returns the [zones](crate::neighbors) of `members` that can be in the requested part of some batches. The `readers`
+/// must be sorted by device.
 fn zones(
     head: &mut Head<'_>,
     store: &Store,
@@ -183,11 +219,11 @@ fn zones(
     let mut zones = Vec::new();
     for reader in narrow.iter().filter(|reader| members.contains(&reader.member)) {
         // The nearest reading that another tenant's node has is not the nearest one.
-        let includes_reader = |it: &&Reader| {
-            let has_time = it.from_time <= reader.from_time && reader.to_time <= it.to_time;
-            Some(it.member) == own && it.device == reader.device && has_time
-        };
-        if own != Some(stream.member) && !narrow.iter().any(includes_reader) {
+        let includes_reader =
+            |it: &&Reader| Some(it.member) == own && it.from_time <= reader.from_time && reader.to_time <= it.to_time;
+        let first = narrow.partition_point(|it| it.device < reader.device);
+        let mut of_device = narrow[first..].iter().take_while(|it| it.device == reader.device);
+        if own != Some(stream.member) && !of_device.any(includes_reader) {
             continue;
         }
         for edge in [Side::Before, Side::After].into_iter().filter_map(|side| reader.edge(side)) {

@@ -10,6 +10,7 @@
 //! ```
 //!
 //! A response may end before the last item. It does not say why an item is not available.
+//! For [many devices](names_many), an item can have the whole batch, or only some of them.
 //! Kind 16 is a `RecordRequest` of `pervade-agreement-agent`.
 use alloy_primitives::B256;
 use bytes::Bytes;
@@ -18,6 +19,8 @@ use pervade_private_store::{ENCODED_BYTES_MAX, SCOPE_DEVICES_MAX, Scope};
 
 /// The maximum number of batches in one request.
 pub(crate) const REQUEST_BATCHES_MAX: usize = 64;
+/// The most devices for which a response must have exactly those that are requested.
+pub(crate) const EXACT_DEVICES_MAX: usize = 16;
 /// The length that marks an item as not available.
 const UNAVAILABLE: u32 = u32::MAX;
 /// The size of an item's length, in bytes.
@@ -28,6 +31,11 @@ const _: () = {
     assert!(35 + 32 * SCOPE_DEVICES_MAX + 8 * REQUEST_BATCHES_MAX <= PRIVATE_REQUEST_BYTES_MAX);
     assert!(ENCODED_BYTES_MAX + LENGTH_BYTES * REQUEST_BATCHES_MAX <= PRIVATE_RESPONSE_BYTES_MAX);
 };
+
+/// Returns whether a request names so many devices that proving each of them, or refusing all for one, would be slow.
+pub(crate) fn names_many(scope: &Scope) -> bool {
+    matches!(scope, Scope::Devices(tags) if tags.len() > EXACT_DEVICES_MAX)
+}
 
 /// A request for private data.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,11 @@ use crate::{
     private::{PrivateView, SCAN_TIME_MAX, Scan, ScanCursor, Selection, Visit, latest_state, stream_of_device},
 };
 use alloy_primitives::{B256, U64};
-use pervade_contracts::{IPrivateStreams::AccessEnded, Rules, private::Period};
+use pervade_contracts::{
+    IPrivateStreams::AccessEnded,
+    Rules,
+    private::{Period, is_device_list},
+};
 use pervade_evm_ext::private::{PrivateState, Reader};
 use pervade_private_store::{Access, Position, Scope};
 use pervade_rpc_types::{BatchPosition, EventDetail, EventFilter, EventId, EventKind, LoggedEvent};
@@ -159,34 +163,70 @@ fn narrow(
     Ok(Period { from_ms, to_ms })
 }
 
-/// Returns the parts of a grant's span that its member could not read before the grant's block, in ascending order.
-/// If that state is pruned, it returns the whole span, because a needless gap is better than a silent one.
-fn new_spans(stores: &HistoryStores, log: &PrivateLog, grant: &Reader) -> Result<Vec<Range<u64>>, StorageError> {
+/// Returns the selected devices that a grant or a hold stands for, by the Unix seconds for which it has each. Device zero
+/// is the whole stream.
+fn devices_by_time(
+    view: &mut PrivateView<'_>,
+    scan: &Scan,
+    device: B256,
+    time: Range<u64>,
+) -> Result<BTreeMap<(u64, u64), BTreeSet<B256>>, HistoryError> {
+    let selected = BTreeSet::from_iter(scan.selection.devices.iter().copied());
+    let mut found = BTreeMap::<_, BTreeSet<_>>::new();
+    if is_device_list(device) {
+        let tags = Some(&selected).filter(|it| !it.is_empty());
+        for listed in view.listed_devices(scan.selection.stream, device, tags)? {
+            let Range { start, end } = listed.cut(&time);
+            found.entry((start, end)).or_default().insert(listed.tag);
+        }
+    } else if device.is_zero() || selected.is_empty() || selected.contains(&device) {
+        found.insert((time.start, time.end), BTreeSet::from([device]));
+    }
+    found.retain(|(start, end), _| start < end);
+    Ok(found)
+}
+
+/// Returns the Unix seconds for which a member could not read some of these devices before a log's block.
+/// If that state is pruned, it returns all of their times, because a needless gap is better than a silent one.
+fn new_spans(
+    stores: &HistoryStores,
+    log: &PrivateLog,
+    member: u32,
+    granted: &BTreeMap<(u64, u64), BTreeSet<B256>>,
+) -> Result<BTreeSet<(u64, u64)>, StorageError> {
     let storage = stores.storage();
     let number = log.id.block - 1;
-    let mut earlier = Vec::new();
+    let mut earlier = BTreeMap::<B256, Vec<Reader>>::new();
     match storage.view_at(number) {
         Ok(view) => {
             // Readers do not depend on the time.
             let mut state = PrivateState::new(stores.spec(), view, number, storage.head().header().timestamp);
             if state.stream(log.stream)?.is_some() {
-                earlier = state.readers_of(log.stream, &BTreeSet::from([B256::ZERO, grant.device]))?;
+                let devices = granted.values().flatten().copied().chain([B256::ZERO]).collect();
+                for reader in state.readers_of(log.stream, &devices)?.into_iter().filter(|it| it.member == member) {
+                    earlier.entry(reader.device).or_default().push(reader);
+                }
             }
         }
         Err(StorageError::Pruned { .. }) => {}
         Err(error) => return Err(error),
     }
-    earlier.retain(|reader| reader.member == grant.member);
-    earlier.sort_by_key(|reader| reader.from_time);
 
-    let mut spans = Vec::new();
-    let mut start = grant.from_time;
-    for reader in earlier {
-        spans.push(start..reader.from_time.min(grant.to_time));
-        start = start.max(reader.to_time);
+    let mut spans = BTreeSet::new();
+    for (&(from_time, to_time), devices) in granted {
+        for device in devices {
+            let mut readers =
+                Vec::from_iter([&B256::ZERO, device].into_iter().filter_map(|it| earlier.get(it)).flatten());
+            readers.sort_by_key(|reader| reader.from_time);
+            let mut start = from_time;
+            for reader in readers {
+                spans.insert((start, reader.from_time.min(to_time)));
+                start = start.max(reader.to_time);
+            }
+            spans.insert((start, to_time));
+        }
     }
-    spans.push(start..grant.to_time);
-    spans.retain(|span| !span.is_empty());
+    spans.retain(|(start, end)| start < end);
     Ok(spans)
 }
 
@@ -199,17 +239,16 @@ fn granted_batches(
     scan: &Scan,
 ) -> Result<Option<(u64, Period)>, HistoryError> {
     let stream = log.stream;
-    let selected = &scan.selection.devices;
-    let is_selected = grant.device.is_zero() || selected.is_empty() || selected.contains(&grant.device);
+    let granted = devices_by_time(view, scan, grant.device, grant.from_time..grant.to_time)?;
     // The owner's member reads everything without a grant.
-    if !is_selected || grant.member == view.stream(stream)?.member {
+    if granted.is_empty() || grant.member == view.stream(stream)?.member {
         return Ok(None);
     }
 
     let mut found: Option<(u64, Period)> = None;
-    for span in new_spans(stores, log, grant)? {
-        let from_time = span.start.max(scan.times_ms.start() / 1_000);
-        let to_time = span.end.min(scan.times_ms.end() / 1_000 + 1);
+    for (start, end) in new_spans(stores, log, grant.member, &granted)? {
+        let from_time = start.max(scan.times_ms.start() / 1_000);
+        let to_time = end.min(scan.times_ms.end() / 1_000 + 1);
         if from_time >= to_time {
             continue;
         }
@@ -219,7 +258,7 @@ fn granted_batches(
             if batch - first == GRANT_BATCHES_MAX || view.header(stream, batch)?.overlaps(from_time, to_time) {
                 let period = narrow(view, stream, period, batch..=last)?;
                 let (earliest, known) = found.unwrap_or((batch, period));
-                found = Some((earliest.min(batch), Period { to_ms: period.to_ms, ..known }));
+                found = Some((earliest.min(batch), Period { to_ms: period.to_ms.max(known.to_ms), ..known }));
                 break;
             }
         }
@@ -247,18 +286,41 @@ fn missed(
     block: u64,
     deadline: Instant,
 ) -> Result<Missed, HistoryError> {
-    let stream = ended.stream;
-    let selected = &scan.selection.devices;
-    let scope = match (ended.device.is_zero(), selected.is_empty()) {
-        (true, true) => Scope::Whole,
-        (true, false) => Scope::Devices(selected.iter().copied().collect()),
-        (false, is_any) if is_any || selected.contains(&ended.device) => Scope::Devices(BTreeSet::from([ended.device])),
-        (false, _) => return Ok(Missed::Nothing),
-    };
+    let mut found = Missed::Nothing;
+    for ((start, end), tags) in devices_by_time(view, scan, ended.device, ended.fromTime..ended.toTime)? {
+        let selected = &scan.selection.devices;
+        let scope = match (ended.device.is_zero(), selected.is_empty()) {
+            (true, true) => Scope::Whole,
+            (true, false) => Scope::Devices(selected.iter().copied().collect()),
+            (false, _) => Scope::Devices(tags),
+        };
+        found = match (found, missed_during(view, &scope, start..end, scan, block, deadline)?) {
+            (_, Missed::Unknown) => return Ok(Missed::Unknown),
+            (Missed::Batches { first, period }, Missed::Batches { first: other, period: more }) => {
+                let period = Period { from_ms: period.from_ms.min(more.from_ms), to_ms: period.to_ms.max(more.to_ms) };
+                Missed::Batches { first: first.min(other), period }
+            }
+            (known, Missed::Nothing) => known,
+            (_, new) => new,
+        };
+    }
+    Ok(found)
+}
+
+/// Like [`missed`], for devices that the member could read for the same Unix seconds.
+fn missed_during(
+    view: &mut PrivateView<'_>,
+    scope: &Scope,
+    time: Range<u64>,
+    scan: &Scan,
+    block: u64,
+    deadline: Instant,
+) -> Result<Missed, HistoryError> {
+    let stream = scan.selection.stream;
     // No device has the zero tag, so it passes only the batches that are held entirely.
-    let tags = if let Scope::Devices(tags) = &scope { tags.clone() } else { BTreeSet::from([B256::ZERO]) };
-    let from_time = ended.fromTime.max(scan.times_ms.start() / 1_000);
-    let to_time = ended.toTime.min(scan.times_ms.end() / 1_000 + 1);
+    let tags = if let Scope::Devices(tags) = scope { tags.clone() } else { BTreeSet::from([B256::ZERO]) };
+    let from_time = time.start.max(scan.times_ms.start() / 1_000);
+    let to_time = time.end.min(scan.times_ms.end() / 1_000 + 1);
     let access = Access::during(from_time, to_time);
     let period = Period { from_ms: from_time.saturating_mul(1_000), to_ms: to_time.saturating_mul(1_000) };
 
@@ -270,7 +332,7 @@ fn missed(
         if !header.overlaps(from_time, to_time) {
             continue;
         }
-        if store.missing(stream, batch, &scope, &access)?.is_some() {
+        if store.missing(stream, batch, scope, &access)?.is_some() {
             return Ok(Missed::Batches { first: batch, period: narrow(view, stream, period, batch..=last)? });
         }
         if Instant::now() >= deadline && store.first_unchecked(stream, batch..=batch, &tags).is_none() {

@@ -19,7 +19,7 @@ use alloy_primitives::{Address, B256, U64};
 use pervade_contracts::{
     IPrivateStreams::Committed,
     Rules,
-    private::{BatchHeader, PrivateStream, Tombstone},
+    private::{BatchHeader, ListedDevice, PrivateStream, Tombstone},
 };
 use pervade_evm_ext::{mapping, private::PrivateState};
 use pervade_private_access::{Mappings, PrivateProgress, PrivateStreams, Replay, decode_log};
@@ -33,7 +33,7 @@ use pervade_storage::{
     REPEAT_SEARCH_MAX, StateView, Summation,
 };
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     mem::{replace, take},
     sync::Arc,
     time::Instant,
@@ -701,6 +701,16 @@ impl<'a> PrivateView<'a> {
             gaps.push(gap(GapReason::NotReader, device, start_ms..u64::MAX));
         }
         Ok(gaps)
+    }
+
+    /// Returns the devices of a list: those with one of some tags, or with `None` all of them.
+    pub(crate) fn listed_devices(
+        &mut self,
+        stream: B256,
+        list: B256,
+        tags: Option<&BTreeSet<B256>>,
+    ) -> Result<Vec<ListedDevice>, HistoryError> {
+        Ok(self.state.listed_devices(stream, list, tags)?)
     }
 
     fn erased(&mut self, scan: &Scan) -> Result<Vec<HistoryGap>, HistoryError> {

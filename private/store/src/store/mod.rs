@@ -363,6 +363,24 @@ impl Store {
         }))
     }
 
+    /// Like [`Self::export`] for the whole batch, unless that has another device than these.
+    pub fn export_whole(
+        &self,
+        stream: B256,
+        batch: u64,
+        devices: &BTreeSet<B256>,
+        access: &Access,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let Some((commitment, mut contents)) = self.select(stream, batch, &Scope::Whole, access)? else {
+            return Ok(None);
+        };
+        if !contents.known_devices(&commitment.header, &Scope::Whole).is_subset(devices) {
+            return Ok(None);
+        }
+        contents.hide(|tag, dated| !access.allows(tag, dated.span));
+        Ok(Some(contents.encode()))
+    }
+
     /// Encodes whatever is held of `scope`, for an owner that has lost the batch. If the batch is held only for some
     /// devices, that is at most [`SCOPE_DEVICES_MAX`] of them.
     pub fn export_held(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Vec<u8>>, Error> {

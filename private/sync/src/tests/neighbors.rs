@@ -1,11 +1,15 @@
 //! Tests that a party's node gets its agreement's time, and of the rest only the nearest reading on each side.
 use super::{
     agreements::agree_for,
-    network::{Network, READER, START, TestNode},
+    network::{Network, OWNER, READER, START, TestNode},
 };
-use crate::wire::{Request, decode_response};
+use crate::wire::{EXACT_DEVICES_MAX, Request, decode_response};
 use alloy_primitives::keccak256;
 use pervade_chainspec::ProtocolVersion;
+use pervade_contracts::{
+    ISettlement::defineDeviceListCall,
+    private::{ListedDevice, device_list_id, device_page_hash},
+};
 use pervade_private_access::NEIGHBOR_MESSAGES_MAX;
 use pervade_private_store::{DeviceMessage, DeviceQuery, Message, Scope, encode_messages};
 use std::ops::RangeInclusive;
@@ -82,6 +86,47 @@ fn long_a_tenant_gets_only_the_nearest_reading_on_each_side_however_long_the_sil
         assert!(is_exact(ProtocolVersion::LATEST, seed), "seed {seed}");
     }
     assert!(!is_exact(ProtocolVersion::V3, 0), "version 3 shares the margins");
+}
+
+#[test]
+fn a_tenant_of_a_list_gets_only_its_devices_and_takes_batches_without_others_whole() {
+    let network = Network::new();
+    let owner = network.owner();
+    let devices = Vec::from_iter((0..EXACT_DEVICES_MAX + 4).map(|number| number.to_string()));
+    let mut page = Vec::from_iter(devices.iter().map(|id| ListedDevice { tag: network.tag(id), from: 0, until: 0 }));
+    page.sort_by_key(|it| it.tag);
+    let pages = vec![device_page_hash(&page)];
+    let list = device_list_id(&pages);
+    network.send(OWNER, &defineDeviceListCall { stream: network.stream, newPages: vec![page], pages });
+    let hours = 10..=14;
+    agree_for(&network, list, [10, 14].map(|hour| START + hour * HOUR + HOUR / 2), MARGIN);
+
+    // Each hour has one batch. A listed device is in every fifth, and another one in every second.
+    for hour in 1..=24_u64 {
+        wait_until(&network, hour);
+        let reporting =
+            devices.iter().zip(hour..).filter(|(_, turn)| turn.is_multiple_of(5)).map(|(id, _)| id.as_str());
+        let reporting = reporting.chain(hour.is_multiple_of(2).then_some("other"));
+        network.commit(&owner, &Vec::from_iter(reporting.map(|id| (id, hour as i32))));
+    }
+    let tenant = network.node(READER, 0);
+    network.sync(&tenant, &[&owner]);
+
+    for tag in devices.iter().map(|id| network.tag(id)) {
+        assert_eq!(tenant.values(tag), entitled(&owner.values(tag), &hours));
+    }
+    assert!(tenant.values(network.tag("other")).is_empty());
+    let whole = tenant.service.store.held(network.stream).whole;
+    assert_eq!([11, 12].map(|batch| whole.iter().any(|it| it.contains(&batch))), [true, false]);
+    assert_eq!(tenant.status().missing, 0);
+
+    // Batch 8 has no reading that is nearest for the devices of the hours 9 and 10, so the owner leaves them out.
+    let answers = |count: usize| {
+        let scope = Scope::Devices(devices[..count].iter().map(|id| network.tag(id)).collect());
+        let request = Request::Batches { stream: network.stream, scope, batches: vec![8] };
+        decode_response(&owner.respond(tenant.id, &request).into(), 1).unwrap()[0].is_some()
+    };
+    assert_eq!([EXACT_DEVICES_MAX, EXACT_DEVICES_MAX + 1].map(answers), [false, true]);
 }
 
 /// Returns whether a node answers the tenant's request for one batch of the device `a`.
