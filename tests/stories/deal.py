@@ -2,7 +2,7 @@
 from decimal import Decimal
 
 from testkit import until
-from world import HOUR, text_of
+from world import DAY, HOUR, text_of
 
 # The indexes of the accounts. The owner of the devices is a third member in all but name. The last two have no agent.
 OWNER, SUPPLIER, CUSTOMER, REFEREE, ARBITER, NEXT_TENANT, SILENT_CUSTOMER, ABSENT_ARBITER = range(8)
@@ -116,6 +116,23 @@ class Deal:
             error.add_note(self.details()["nextStep"])
             raise
         return period
+
+    def starts_waiting(self, index=0):
+        """Lets time pass until a period's waiting time has started, unless it needs none. Returns the period's end."""
+        end = self.details()["periods"][index]["end"]
+        yield end + 2 * HOUR
+
+        def has_started():
+            period = self.details()["periods"][index]
+            return period["deadline"] or period["stage"] not in ("running", "open")
+
+        until(f"the waiting time of period {index} of agreement {self.id}", has_started)
+        return end
+
+    def outwaits_meter(self, index=0):
+        """Lets the 30 days pass for which the agents keep a last period open for a silent meter."""
+        end = yield from self.starts_waiting(index)
+        yield end + 30 * DAY + HOUR
 
     def settled(self, index=0):
         """Lets time pass until a period is settled, and returns its amount."""

@@ -62,21 +62,22 @@ def a_tenant_who_moves_out_pays_only_for_its_own_days(world):
     assert (yield from staying.settled()) == 216
 
 
-def two_tenants_divide_what_a_private_meter_has_counted_while_it_was_silent(world):
+def two_tenants_divide_what_a_meter_has_counted_while_it_was_silent(world):
     """The meter draws 1 kW, and half as much in its silence from day 4 to day 16. The tenants change on day 10."""
     readings = rows(-1, 4, watts=1_000) + rows(16, 21, watts=1_000, first_value=1_000_000 - 144_000)
-    private, public = (world.add("meter", readings, is_private) for is_private in [True, False])
-    leaving, control = (Deal(world, supply(meter, START, "10d")) for meter in [private, public])
-    arriving = Deal(world, supply(private, day(10), "10d"), customer=NEXT_TENANT)
+    meters = [world.add("meter", readings, is_private) for is_private in [True, False]]
+    leaving = [Deal(world, supply(meter, START, "10d")) for meter in meters]
+    arriving = [Deal(world, supply(meter, day(10), "10d"), customer=NEXT_TENANT) for meter in meters]
+    control = Deal(world, supply(world.add("meter", readings), START, "10d", margin="23h"))
 
-    # The bill of a public meter is closed after the waiting time, with an estimate of 1 kW.
+    # With a margin of less than a day, the bill is closed after the waiting time, with an estimate of 1 kW.
     held = yield from control.reaches("held")
-    assert (Decimal(held["byDefault"]), leaving.details()["periods"][0]["stage"]) == (72, "open")
+    assert (Decimal(held["byDefault"]), [it.details()["periods"][0]["stage"] for it in leaving]) == (72, ["open"] * 2)
     yield day(16)
-    yield from leaving.reaches("held")
-    yield from arriving.reaches("held")
+    for deal in leaving + arriving:
+        yield from deal.reaches("held")
     # Each has four days at 1 kW, and six at 500 W.
-    for deal in [leaving, arriving]:
+    for deal in leaving + arriving:
         assert (yield from deal.settled()) == Decimal("50.40")
 
 
@@ -89,6 +90,8 @@ def a_utility_gains_nothing_by_cutting_the_link_of_its_meter(world):
     ]
     assert ["high-rating" in codes(deal.reviews[CUSTOMER]) for deal in cut] == [False, True]
     assert (yield from healthy.settled()) == Decimal("86.40")
+    yield from cut[1].starts_waiting()
+    yield from cut[0].outwaits_meter()
     for deal in cut:
         held = yield from deal.reaches("held")
         assert Decimal(held["byDefault"]) == Decimal("86.40"), held
@@ -124,6 +127,8 @@ def an_escrow_pays_for_a_silent_meter_once_it_reports_again(world):
 def a_meter_that_never_returns_is_estimated_and_the_referee_can_correct_that(world):
     """After a day of 400 W, one meter's use doubles and another's stops. A technician reads both after the settlement."""
     deals = {watts: Deal(world, supply(world.add("meter", rows(-1, 1)), START, "30d")) for watts in [800, 0]}
+    yield from deals[0].starts_waiting()
+    yield from deals[800].outwaits_meter()
     for deal in deals.values():
         assert (yield from deal.settled()) == Decimal("86.40")
     for (watts, deal), claimant in zip(deals.items(), [SUPPLIER, CUSTOMER]):
@@ -145,6 +150,7 @@ def a_charger_that_is_idle_in_the_first_and_last_hours_pays_for_its_sessions(wor
     idle = charger(14, 28, 42, 56)
     used_again = charger(14, 28, 42, 56, 84)
     yield START + 86 * HOUR
+    yield from idle.outwaits_meter()
     for deal in [busy, used_again, idle]:
         deal.expect((yield from deal.settled()), "36.00")
 
@@ -359,7 +365,7 @@ def a_correction_shows_the_new_amount_and_is_not_signed_twice_unnoticed(world):
 
 STORIES = [
     a_tenant_who_moves_out_pays_only_for_its_own_days,
-    two_tenants_divide_what_a_private_meter_has_counted_while_it_was_silent,
+    two_tenants_divide_what_a_meter_has_counted_while_it_was_silent,
     a_utility_gains_nothing_by_cutting_the_link_of_its_meter,
     a_silent_meters_next_reading_corrects_the_estimate_in_either_direction,
     an_escrow_pays_for_a_silent_meter_once_it_reports_again,

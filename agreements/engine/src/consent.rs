@@ -9,11 +9,11 @@ use crate::{
     registry::Registry,
     review::sections,
 };
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use jiff::tz::TimeZone;
 use pervade_contracts::agreements::{IAgreements, Offer, SharedStream};
 use pervade_history::private::latest_state;
-use pervade_rpc_types::{AgreementReview, Part, ReviewChange, Sentence, sentence};
+use pervade_rpc_types::{AgreementReview, Part, ReviewChange, ReviewFact, ReviewSection, Sentence, sentence};
 use pervade_terms::{offer::Chain, say};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
@@ -60,6 +60,10 @@ pub(crate) fn review(
         is_approved: true,
         ..AgreementReview::default()
     };
+    // The list is all that an owner can check, so it gets every device.
+    let listed = listed(registry, offer, account)?.into_iter().map(|(name, time)| ReviewFact::new(None, name, time));
+    let facts = Vec::from_iter(listed);
+    review.sections.extend((!facts.is_empty()).then(|| ReviewSection { title: "Listed devices".into(), facts }));
     summary.into_iter().for_each(|it| review.add_summary(it));
     Ok(review)
 }
@@ -116,41 +120,73 @@ fn facts(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Vec
         ("Arbiter".into(), name_of(registry.engine, offer.arbiter)?),
         ("Referee".into(), name_of(registry.engine, offer.referee)?),
     ];
-    all.extend(
-        owned(registry, offer, account)?.into_iter().map(|(name, time)| (sentence!("Sharing of {}", name), time)),
-    );
+    let mut shared = owned(registry, offer, account)?;
+    shared.extend(listed(registry, offer, account)?);
+    all.extend(shared.into_iter().map(|(name, time)| (sentence!("Sharing of {}", name), time)));
     Ok(all)
 }
 
-/// Returns the name and the shared time of each of an account's devices and whole streams in an offer.
+/// Returns the name and the shared time of each of an account's devices, lists and whole streams in an offer.
 fn owned(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Vec<(Sentence, Sentence)>> {
+    let mut state = latest_state(&registry.engine.stores);
     let mut all = Vec::new();
     for shared in &offer.streams {
         if registry.owner_of(shared.stream)? != Some(account) {
             continue;
         }
-        let record = latest_state(&registry.engine.stores).stream(shared.stream)?;
-        let is_whole_fleet = shared.device.is_zero() && record.is_some_and(|it| it.isFleet);
+        let is_whole_fleet = shared.device.is_zero() && state.stream(shared.stream)?.is_some_and(|it| it.isFleet);
         let is_narrow = !is_whole_fleet && has_narrow_holds(registry.engine, offer)?;
-        let time = if is_narrow { with_margin(offer, shared, 0) } else { shared_time(offer, shared) };
-        let [from, to] = [*time.start(), *time.end()].map(utc);
-        let time = match (time.is_empty(), is_narrow) {
-            (true, _) => "for no time".into(),
-            (false, true) => sentence!("from {} to {}, with the nearest reading on each side", from, to),
-            (false, false) => sentence!("from {} to {}", from, to),
-        };
-        all.push((shared_name(registry, shared), time));
+        let time = say_time(offer, shared, is_narrow);
+        all.push(if is_narrow && shared.is_list() {
+            let count = say::count(state.listed_devices(shared.stream, shared.device, None)?.len());
+            let name = sentence!("the listed devices of {}", name_in(registry, shared.stream));
+            (name, sentence!("({} in all) at most {}", count, time))
+        } else {
+            (shared_name(registry, shared), time)
+        });
     }
     Ok(all)
 }
 
-/// Names a shared device or a whole stream, by its ID if the client may read that.
+/// Like [`owned`], for each device in the account's lists.
+fn listed(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Vec<(Sentence, Sentence)>> {
+    let mut all = Vec::new();
+    for list in offer.streams.iter().filter(|it| it.is_list()) {
+        if registry.owner_of(list.stream)? != Some(account) || !has_narrow_holds(registry.engine, offer)? {
+            continue;
+        }
+        for device in latest_state(&registry.engine.stores).listed_devices(list.stream, list.device, None)? {
+            registry.deadline.check()?;
+            all.push((name_in(registry, device.tag), say_time(offer, &list.for_listed(&device), true)));
+        }
+    }
+    Ok(all)
+}
+
+/// Says for which time an entry is shared.
+fn say_time(offer: &Offer, shared: &SharedStream, is_narrow: bool) -> Sentence {
+    let time = if is_narrow { with_margin(offer, shared, 0) } else { shared_time(offer, shared) };
+    let [from, to] = [*time.start(), *time.end()].map(utc);
+    match (time.is_empty(), is_narrow) {
+        (true, _) => "for no time".into(),
+        (false, true) => sentence!("from {} to {}, with the nearest reading on each side", from, to),
+        (false, false) => sentence!("from {} to {}", from, to),
+    }
+}
+
+/// Names a shared device or a whole stream.
 fn shared_name(registry: &Registry<'_>, shared: &SharedStream) -> Sentence {
-    let is_whole = shared.device.is_zero();
-    let identifier = if is_whole { shared.stream.to_string() } else { shared.device.to_string() };
+    match shared.device.is_zero() {
+        true => sentence!("all of {}", name_in(registry, shared.stream)),
+        false => name_in(registry, shared.device),
+    }
+}
+
+/// Names a private stream or device by its ID, if the client may read that.
+fn name_in(registry: &Registry<'_>, name: B256) -> Sentence {
+    let identifier = name.to_string();
     let device = registry.find(&identifier, None).ok().flatten();
-    let name = device.and_then(|it| it.id).map_or_else(|| Sentence::from(Part::hex(&identifier)), |id| say::text(&id));
-    if is_whole { sentence!("all of {}", name) } else { name }
+    device.and_then(|it| it.id).map_or_else(|| Sentence::from(Part::hex(&identifier)), |id| say::text(&id))
 }
 
 fn name_of(engine: &Agreements, account: Address) -> Result<Sentence> {

@@ -1,6 +1,7 @@
 //! The queries that take an offer file: forms, trials on history, and drafts.
 use crate::{
     Agreement, Agreements, Viewer, bill,
+    device_lists::open_for_trial,
     error::{Result, invalid, refused},
     evaluator::Evaluator,
     invoicing::{self, Invoicing},
@@ -58,7 +59,8 @@ pub fn try_terms(engine: &Agreements, viewer: &Viewer, request: TrialRequest) ->
     let TrialRequest { offer: file, item } = request;
     let registry = Registry::new(engine, viewer.has_private_role);
     let terms = terms_of(engine, &file.terms)?;
-    let Draft { offer, annex } = Draft::new(&registry, &file, &terms, &currency(engine, &file)?)?;
+    let Draft { mut offer, annex } = Draft::new(&registry, &file, &terms, &currency(engine, &file)?)?;
+    open_for_trial(&mut offer);
     let evaluator = Evaluator::new(engine, &offer, &annex, &terms, registry.has_private_role)?;
     let periods: Vec<_> = offer.timing.boundaries.windows(2).take_while(|it| it[0] < registry.now()).collect();
     if periods.is_empty() {

@@ -332,9 +332,10 @@ impl Agreements {
         private::visit_values(self, stream, batch, Deadline(Some(deadline)), visit)
     }
 
-    /// Returns whether this node has no reading of a private meter since the end of an agreement's last period.
-    pub fn lacks_final_reading(&self, agreement: &Agreement) -> Result<bool> {
-        private::lacks_final_reading(self, agreement)
+    /// Returns whether this node has no reading of a meter since its item has ended in the first undecided period. That
+    /// end must be less than the ruling time before the Unix second `now`.
+    pub fn lacks_final_reading(&self, agreement: &Agreement, now: u64) -> Result<bool> {
+        crate::edges::lacks_final_reading(self, agreement, now)
     }
 
     /// Stores the bills of an evaluation durably. An agent does so before it states.

@@ -3,6 +3,7 @@ use crate::{
     Agreement, Agreements,
     continuations::Continuations,
     corrected::AppliedCorrection,
+    device_lists,
     error::{Deadline, Result, invalid},
     logs::Lookup,
     parallel::in_parallel,
@@ -12,7 +13,7 @@ use crate::{
 use pervade_billing::{
     Carry, Evidence, ExplainedBill, ItemPeriod, Period, Terms,
     basis::{Basis, BatchRun},
-    sources::{Budget, Channel, Neighbors, PASS_VALUES_MAX, Rejections, Streams, device_of},
+    sources::{Budget, Channel, DeviceEdge, ListedDevices, Neighbors, PASS_VALUES_MAX, Rejections, Streams, device_of},
 };
 use pervade_contracts::agreements::{Annex, Item, Offer, Source, item_hash};
 use pervade_history::HistoryError;
@@ -78,8 +79,10 @@ impl From<Evidence> for Billed {
 }
 
 /// The messages of some items.
+#[derive(Default)]
 struct Pass {
     streams: Streams,
+    listed: ListedDevices,
     neighbors: Neighbors,
     missing_batches: usize,
     /// The number of values that count against [`PASS_VALUES_MAX`].
@@ -190,22 +193,47 @@ impl<'a> Evaluator<'a> {
         self.annex.items.get(index).ok_or_else(unknown)
     }
 
+    /// Returns what the offer's lists have for the sources of some items.
+    pub(crate) fn listed<'b>(&self, items: impl Iterator<Item = &'b Item> + Clone) -> Result<ListedDevices> {
+        device_lists::listed(self.engine, self.offer, items)
+    }
+
+    /// Finds the neighbors of the edges of public and private devices.
+    pub(crate) fn neighbors(&self, edges: &BTreeSet<DeviceEdge>) -> Result<Neighbors> {
+        // Most devices of a fleet have the same edges, which are searched together.
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for it in edges {
+            groups.entry((it.channel.is_none().then_some(it.stream), it.edge)).or_default().push(*it);
+        }
+        let mut found = Neighbors::new();
+        for ((stream, edge), edges) in groups {
+            found.extend(match stream {
+                Some(stream) => private::neighbors(self, stream, edge, &edges)?,
+                None => public::neighbors(self, edge, &edges)?,
+            });
+        }
+        Ok(found)
+    }
+
     /// Reads the messages of some items with their carries, or returns `None` if they are too many.
     fn collect(&self, period: Period, items: &[(usize, &Carry)]) -> Result<Option<Pass>> {
-        let mut edges = BTreeSet::new();
-        for &(index, carry) in items.iter().filter(|_| self.is_agreed && !self.offer.streams.is_empty()) {
-            edges.extend(
-                ItemPeriod::new(self.offer, self.item_at(index)?, period, carry.clone()).edges(self.terms.rules()),
-            );
+        let mut pass = Pass::default();
+        if self.is_agreed {
+            pass.listed = self.listed(items.iter().filter_map(|(index, _)| self.annex.items.get(*index)))?;
+            let mut edges = BTreeSet::new();
+            for &(index, carry) in items {
+                edges
+                    .extend(self.prepare(self.item_at(index)?, period, carry.clone(), &pass).edges(self.terms.rules()));
+            }
+            pass.neighbors = self.neighbors(&edges)?;
         }
-        let neighbors = private::neighbors(self, &edges)?;
 
-        let mut pass = Pass { streams: BTreeMap::new(), neighbors, missing_batches: 0, values: 0 };
-        let budget = Budget::default();
+        let mut streams = Streams::new();
         for &(index, carry) in items {
-            let item = self.prepare(self.item_at(index)?, period, carry.clone(), &pass.neighbors);
-            item.request(&mut pass.streams, self.terms.rules());
+            self.prepare(self.item_at(index)?, period, carry.clone(), &pass).request(&mut streams, self.terms.rules());
         }
+        pass.streams = streams;
+        let budget = Budget::default();
         let mut continuations = Continuations::new(self.engine);
         for (share, devices) in &mut pass.streams {
             match share {
@@ -227,16 +255,16 @@ impl<'a> Evaluator<'a> {
         Ok((!budget.is_exceeded()).then_some(Pass { values: budget.values(), ..pass }))
     }
 
-    fn prepare<'b>(&'b self, item: &'b Item, period: Period, carry: Carry, neighbors: &'b Neighbors) -> ItemPeriod<'b> {
+    fn prepare<'b>(&'b self, item: &'b Item, period: Period, carry: Carry, pass: &'b Pass) -> ItemPeriod<'b> {
         let item = ItemPeriod::new(self.offer, item, period, carry);
-        if self.is_agreed { item.with_neighbors(neighbors) } else { item }
+        if self.is_agreed { item.with_lists(&pass.listed).with_neighbors(&pass.neighbors) } else { item }
     }
 
     fn bill(&self, index: usize, period: Period, carry: Carry, pass: Option<&Pass>) -> Result<Billed> {
         let item = self.item_at(index)?;
         let hash = item_hash(self.annex.item_salt(index), index, item);
-        let unknown = Neighbors::new();
-        let item = self.prepare(item, period, carry, pass.map_or(&unknown, |pass| &pass.neighbors));
+        let empty = Pass::default();
+        let item = self.prepare(item, period, carry, pass.unwrap_or(&empty));
         let streams = pass.map(|pass| &pass.streams);
         self.deadline.check()?;
         let ExplainedBill { evidence, series, rejected, has_all_neighbors } =

@@ -1,6 +1,6 @@
 //! Reads the messages of private devices from the private store, and checks it against the commitments on chain.
 use crate::{
-    Agreement, Agreements,
+    Agreements,
     error::{AgreementError, Deadline, Result, internal},
     evaluator::Evaluator,
     parallel::in_parallel,
@@ -10,14 +10,14 @@ use pervade_billing::{
     basis::is_omitted,
     sources::{Budget, Decoded, DeviceEdge, Devices, Neighbors, span_of},
 };
-use pervade_contracts::private::{Edge, Period, PrivateStream, Side};
+use pervade_contracts::private::{Edge, Period, PrivateStream};
 use pervade_history::{HistoryError, private::latest_state};
 use pervade_private_access::{Mappings, NeighborSearch};
 use pervade_private_store::{Access, Commitment, Erasure, MessageFault, Scope, Store, StoredMessage, Tombstone};
 use pervade_readings::series::{Sample, key_id};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::{ControlFlow, Range},
+    ops::{ControlFlow, Range, RangeInclusive},
     thread,
 };
 
@@ -49,52 +49,43 @@ fn open<'a>(evaluator: &Evaluator<'a>, stream: B256) -> Result<Option<(&'a Store
     Ok(Some((store, record)))
 }
 
-/// Finds the neighbors of some edges in the batches that count. [`collect`] then checks that no nearer one is missing.
-pub(crate) fn neighbors(evaluator: &Evaluator<'_>, edges: &BTreeSet<DeviceEdge>) -> Result<Neighbors> {
+/// Finds the neighbors of some devices at one edge, in the batches that count. [`collect`] then checks that no nearer one
+/// is missing.
+pub(crate) fn neighbors(
+    evaluator: &Evaluator<'_>,
+    stream: B256,
+    edge: Edge,
+    edges: &[DeviceEdge],
+) -> Result<Neighbors> {
     let engine = evaluator.engine;
     let mut found = Neighbors::new();
+    let Some((store, record)) = open(evaluator, stream)? else { return Ok(found) };
+    let scan = StreamScan::new(evaluator, store, stream, &record, *edge.seconds(None).start())?;
+    if scan.batches.is_empty() {
+        return Ok(found);
+    }
+
+    let mut state = latest_state(&engine.stores);
+    let is_omitted = |batch| !scan.counts(batch);
+    let mut search = NeighborSearch {
+        batches: scan.batches.start..=scan.batches.end - 1,
+        is_omitted: &is_omitted,
+        ..NeighborSearch::new(store, stream, engine.spec().signing_domain(), now(engine))
+    };
     for &it in edges {
         evaluator.deadline.check()?;
-        let Some((store, record)) = open(evaluator, it.stream)? else { continue };
-        let scan = StreamScan::new(evaluator, store, it.stream, &record, *it.edge.seconds(None).start())?;
-        if scan.batches.is_empty() {
-            continue;
-        }
-        let mut search = NeighborSearch {
-            batches: scan.batches.start..=scan.batches.end - 1,
-            is_omitted: &|batch| !scan.counts(batch),
-            ..NeighborSearch::new(store, it.stream, engine.spec().signing_domain(), now(engine))
-        };
-        let neighbor = search.find::<AgreementError>(&mut latest_state(&engine.stores), it.device, it.edge)?;
-        found.extend(neighbor.map(|time| (it, time)));
+        found.extend(search.find::<AgreementError>(&mut state, it.device, edge)?.map(|time| (it, time)));
     }
     Ok(found)
 }
 
-/// Implements [`Agreements::lacks_final_reading`].
-pub(crate) fn lacks_final_reading(engine: &Agreements, agreement: &Agreement) -> Result<bool> {
-    let offer = &agreement.offer;
-    let time = offer.boundary(agreement.state.periods);
-    let edge = Edge { side: Side::After, time, margin: offer.timing.marginSeconds };
-    let Some(service) = engine.stores.private.as_deref() else { return Ok(false) };
-    if !agreement.rules.features.narrow_holds || !edge.reaches_far() {
-        return Ok(false);
-    }
-
-    let mut state = latest_state(&engine.stores);
-    for shared in offer.streams.iter().filter(|it| it.from < time && (it.until == 0 || it.until >= time)) {
-        let is_whole_fleet = shared.device.is_zero() && state.stream(shared.stream)?.is_none_or(|it| it.isFleet);
-        let mut search =
-            NeighborSearch::new(service.store(), shared.stream, engine.spec().signing_domain(), now(engine));
-        if !is_whole_fleet && search.find::<AgreementError>(&mut state, shared.device, edge)?.is_none() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
 fn now(engine: &Agreements) -> u64 {
     engine.storage().head().header().timestamp
+}
+
+/// Returns the Unix seconds that have any of some Unix milliseconds.
+fn seconds(span_ms: &RangeInclusive<u64>) -> Range<u64> {
+    span_ms.start() / 1_000..span_ms.end() / 1_000 + 1
 }
 
 /// Collects the messages of some devices of a stream on all cores, and returns the number of missing batches.
@@ -106,12 +97,11 @@ pub(crate) fn collect(
 ) -> Result<usize> {
     let Some((store, record)) = open(evaluator, stream)? else { return Ok(0) };
     let span_ms = span_of(devices);
-    let tags = BTreeSet::from_iter(devices.keys().copied());
-    let times = span_ms.start() / 1_000..span_ms.end() / 1_000 + 1;
+    let times = seconds(&span_ms);
     let scan = StreamScan::new(evaluator, store, stream, &record, times.start)?;
-    let batches = scan.missing(&record, &tags, &times)?;
+    let batches = scan.missing(&record, devices)?;
     if !batches.is_empty() && !evaluator.allows_missing {
-        return Err(AgreementError::NoBatches { stream, batches, devices: tags, times });
+        return Err(AgreementError::NoBatches { stream, batches, devices: devices.keys().copied().collect(), times });
     }
 
     if !scan.batches.is_empty() {
@@ -186,8 +176,11 @@ impl<'a> StreamScan<'a> {
         !is_omitted(self.evaluator.omitted, self.stream, batch)
     }
 
-    /// Returns the batches that overlap some Unix seconds, and for which the store cannot account.
-    fn missing(&self, record: &PrivateStream, tags: &BTreeSet<B256>, times: &Range<u64>) -> Result<Vec<u64>> {
+    /// Returns the batches that overlap the time of a device, and for which the store cannot account. Each device has a
+    /// time of its own, outside of which no one has to deliver it.
+    fn missing(&self, record: &PrivateStream, devices: &Devices) -> Result<Vec<u64>> {
+        let tags = &BTreeSet::from_iter(devices.keys().copied());
+        let times = Vec::from_iter(devices.iter().map(|(tag, device)| (*tag, seconds(&device.span_ms))));
         let mut state = latest_state(&self.evaluator.engine.stores);
         let mut missing = Vec::new();
         let tombstones = self.evaluator.engine.stores.tombstones.get(&mut state, self.stream, record.tombstones)?;
@@ -195,15 +188,17 @@ impl<'a> StreamScan<'a> {
         // The exceptions are read only once a batch lacks something, which is rare.
         let mut holds = None;
         let mut with_exceptions = BTreeMap::new();
-        let scope = Scope::Devices(tags.clone());
-        let access = Access::during(times.start, times.end);
+        let access = times.iter().fold(Access::default(), |all, (tag, time)| all.with(*tag, time.start, time.end));
         let unchecked = |first| self.store.first_unchecked(self.stream, first..=self.batches.end - 1, tags);
         let batches = std::iter::successors(unchecked(self.batches.start), |batch| unchecked(batch + 1));
         for batch in batches.filter(|batch| self.counts(*batch)) {
             self.evaluator.deadline.check()?;
             let header = state.batch(self.stream, batch)?.ok_or_else(unknown_batch)?;
-            if header.overlaps(times.start, times.end)
-                && let Some(Scope::Devices(lacking)) = self.store.missing(self.stream, batch, &scope, &access)?
+            let overlapping = times.iter().filter(|(_, time)| header.overlaps(time.start, time.end));
+            let wanted = BTreeSet::from_iter(overlapping.map(|(tag, _)| *tag));
+            if !wanted.is_empty()
+                && let Some(Scope::Devices(lacking)) =
+                    self.store.missing(self.stream, batch, &Scope::Devices(wanted), &access)?
             {
                 let known = match holds.take() {
                     Some(known) => known,

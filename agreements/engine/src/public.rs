@@ -4,10 +4,19 @@ use crate::{
     evaluator::Evaluator,
     logs::{Lookup, header},
 };
+use alloy_primitives::B256;
 use alloy_sol_types::SolEvent;
-use pervade_billing::sources::{Budget, Devices, add_receipt, lead_seconds_max, span_of};
-use pervade_contracts::{ISemantics::Observed, addresses::SEMANTICS_ADDRESS};
+use pervade_billing::sources::{
+    Budget, Channel, DeviceEdge, Devices, Neighbors, add_receipt, lead_seconds_max, reading_times, span_of,
+};
+use pervade_contracts::{
+    ISemantics::Observed,
+    addresses::SEMANTICS_ADDRESS,
+    private::{Edge, Side},
+};
+use pervade_history::private::latest_state;
 use pervade_storage::{LogFilter, Receipt, Storage};
+use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// Collects the messages of all devices in one pass over the blocks.
 pub(crate) fn collect(evaluator: &Evaluator<'_>, devices: &mut Devices, budget: &Budget) -> Result<()> {
@@ -16,23 +25,137 @@ pub(crate) fn collect(evaluator: &Evaluator<'_>, devices: &mut Devices, budget: 
     let lead = lead_seconds_max(evaluator.terms.rules());
     let first = first_block_from(storage, (span_of(devices).start() / 1_000).saturating_sub(lead), last)?;
     let names = Vec::from_iter(devices.keys().copied());
-    let runs = match evaluator.lookup {
-        Lookup::Indexed => match evaluator.timeline {
-            Some(timeline) => timeline.narrow(evaluator, first, &span_of(devices))?,
-            None => vec![first..=last],
-        },
-        Lookup::Verified => evaluator.engine.cache.blooms.narrow(storage, &names, first..=last, evaluator.deadline)?,
+    let runs = match evaluator.timeline.filter(|_| evaluator.lookup == Lookup::Indexed) {
+        Some(timeline) => timeline.narrow(evaluator, first, &span_of(devices))?,
+        None => runs_with(evaluator, &names, first..=last)?,
     };
-    let topics = vec![vec![Observed::SIGNATURE_HASH], names];
-    let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics };
-    let mut visit = |_, receipts: &[Receipt]| {
+    if budget.is_exceeded() {
+        return Ok(());
+    }
+    visit_blocks(evaluator, names, runs, |receipts| {
         for receipt in receipts {
             add_receipt(devices, &receipt.logs, budget);
         }
         !budget.is_exceeded()
-    };
-    for run in runs.into_iter().take_while(|_| !budget.is_exceeded()) {
-        evaluator.lookup.blocks(storage, filter.clone(), run, evaluator.deadline, &mut visit)?;
+    })
+}
+
+/// Finds the neighbors of some channels at one edge.
+///
+/// The search goes back in growing steps, so that it reads old blocks only for a meter that has been silent.
+pub(crate) fn neighbors(evaluator: &Evaluator<'_>, edge: Edge, edges: &[DeviceEdge]) -> Result<Neighbors> {
+    let storage = evaluator.engine.storage();
+    let lead = lead_seconds_max(evaluator.terms.rules());
+    let mut search = NeighborSearch { edge, open: edges.iter().copied().collect(), found: Neighbors::new() };
+    if edge.side == Side::After {
+        let first = first_block_from(storage, edge.time.saturating_sub(lead), evaluator.block)?;
+        search.read(evaluator, first..=evaluator.block)?;
+        return Ok(search.found);
+    }
+
+    let mut state = latest_state(&evaluator.engine.stores);
+    let mut distance = u64::from(edge.margin);
+    let mut last = evaluator.block;
+    loop {
+        // After this step, the search has seen all blocks from `seen_from` on.
+        let wanted_from = edge.time.saturating_sub(distance + lead);
+        let (first, seen_from) = match first_block_from(storage, wanted_from, last) {
+            Err(AgreementError::NoHistory { first_block }) => {
+                (first_block, header(storage, first_block)?.timestamp + 1)
+            }
+            first => (first?, wanted_from),
+        };
+        search.read(evaluator, first..=last)?;
+
+        // An earlier block has no nearer reading than one that is found, and none of a thing that did not exist.
+        for it in search.open.clone() {
+            let is_nearest = search.found.get(&it).is_some_and(|time| time.saturating_sub(lead) >= seen_from);
+            if is_nearest || state.first_registered_at(it.stream)?.is_some_and(|time| time >= seen_from) {
+                search.open.remove(&it);
+            }
+        }
+        if search.open.is_empty() {
+            return Ok(search.found);
+        }
+        if seen_from > wanted_from {
+            return Err(AgreementError::NoHistory { first_block: first });
+        }
+        if distance == edge.reach() || first <= 1 {
+            return Ok(search.found);
+        }
+        distance = edge.reach().min(2 * distance);
+        last = first - 1;
+    }
+}
+
+/// A search for the neighbors of public channels at one edge.
+struct NeighborSearch {
+    edge: Edge,
+    /// The channels that can still get a nearer reading that matters. One within the margin is near enough.
+    open: BTreeSet<DeviceEdge>,
+    found: Neighbors,
+}
+
+impl NeighborSearch {
+    fn read(&mut self, evaluator: &Evaluator<'_>, blocks: RangeInclusive<u64>) -> Result<()> {
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(BTreeSet::from_iter(self.open.iter().map(|it| it.stream)));
+        let runs = runs_with(evaluator, &names, blocks)?;
+        visit_blocks(evaluator, names, runs, |receipts| {
+            for (thing, channel, time) in receipts.iter().flat_map(|receipt| reading_times(&receipt.logs)) {
+                self.add(thing, channel, time);
+                self.add(thing, Channel { subject: B256::ZERO, ..channel }, time);
+            }
+            !self.open.is_empty()
+        })
+    }
+
+    fn add(&mut self, thing: B256, channel: Channel, time: u64) {
+        let edge = self.edge;
+        let at = DeviceEdge { stream: thing, device: B256::ZERO, channel: Some(channel), edge };
+        if !self.open.contains(&at) || !edge.seconds(self.found.get(&at).copied()).contains(&time) {
+            return;
+        }
+        self.found.insert(at, time);
+        if time.abs_diff(edge.time) <= u64::from(edge.margin) {
+            self.open.remove(&at);
+        }
+    }
+}
+
+/// Returns ascending runs of `blocks`, outside of which some devices have no readings.
+fn runs_with(
+    evaluator: &Evaluator<'_>,
+    names: &[B256],
+    blocks: RangeInclusive<u64>,
+) -> Result<Vec<RangeInclusive<u64>>> {
+    let engine = evaluator.engine;
+    match evaluator.lookup {
+        Lookup::Indexed => Ok(vec![blocks]),
+        Lookup::Verified => engine.cache.blooms.narrow(engine.storage(), names, blocks, evaluator.deadline),
+    }
+}
+
+/// Visits the receipts of each block that can have readings of some devices, until `visit` returns `false`.
+fn visit_blocks(
+    evaluator: &Evaluator<'_>,
+    names: Vec<B256>,
+    runs: Vec<RangeInclusive<u64>>,
+    mut visit: impl FnMut(&[Receipt]) -> bool,
+) -> Result<()> {
+    let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics: vec![vec![Observed::SIGNATURE_HASH], names] };
+    let mut goes_on = true;
+    for run in runs {
+        let mut visit = |_, receipts: &[Receipt]| {
+            goes_on = visit(receipts);
+            goes_on
+        };
+        evaluator.lookup.blocks(evaluator.engine.storage(), filter.clone(), run, evaluator.deadline, &mut visit)?;
+        if !goes_on {
+            break;
+        }
     }
     Ok(())
 }

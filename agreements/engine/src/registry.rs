@@ -2,6 +2,7 @@
 use crate::{
     Agreements,
     consent::shared_time,
+    device_lists::open_for_trial,
     error::{AgreementError, Deadline, Result, internal},
     evaluator::Evaluator,
     names::named,
@@ -291,6 +292,7 @@ impl<'a> Registry<'a> {
         if self.private().is_none() {
             offer.streams.clear();
         }
+        open_for_trial(&mut offer);
         // The recent readings can be older than an item that an amendment adds.
         for shared in &mut offer.streams {
             shared.from = 0;

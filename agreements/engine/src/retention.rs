@@ -2,7 +2,10 @@
 use crate::{Agreements, error::Result};
 use pervade_billing::sources::lead_seconds_max;
 use pervade_chainspec::Rules;
-use pervade_contracts::agreements::{IAgreements::Timing, Offer};
+use pervade_contracts::{
+    agreements::{IAgreements::Timing, Offer},
+    private::{Edge, Side},
+};
 
 /// Returns a warning if the node may prune blocks that an offer from the Unix second `offered_at` still needs.
 pub(crate) fn warning(engine: &Agreements, timing: &Timing, offered_at: u64) -> Option<String> {
@@ -42,6 +45,14 @@ fn lead_seconds(offer: &Offer) -> u64 {
 /// Returns the Unix second from which blocks can have readings for an offer's first period.
 pub(crate) fn first_time(offer: &Offer) -> u64 {
     offer.timing.boundaries.first().map_or(0, |start| start.saturating_sub(lead_seconds(offer)))
+}
+
+/// Returns the Unix second from which blocks can have the last reading of a public meter before an item's `start`.
+pub(crate) fn first_time_of_neighbors(offer: &Offer, rules: &Rules, start: u64) -> u64 {
+    let edge = Edge { side: Side::Before, time: start, margin: offer.timing.marginSeconds };
+    let has_neighbors = rules.features.narrow_holds && !offer.things.is_empty();
+    let reach = if has_neighbors { edge.reach() } else { edge.margin.into() };
+    start.saturating_sub(reach + lead_seconds_max(rules))
 }
 
 /// Returns the node's first block, if earlier ones can have an offer's public readings from the Unix second `time` on.

@@ -4,6 +4,7 @@ use crate::{
     amendments::{backdates_vat, check_stand_in, rebilled_time},
     consent, corrections,
     details::if_known,
+    edges,
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
     involved::visit_involving,
@@ -256,12 +257,12 @@ pub(crate) fn examine(
 
     let mut accounts = match agreement.filter(|_| proposed_block.is_some()) {
         Some(agreement) => awaited(engine, agreement, offer)?,
-        None => awaited_by_draft(registry, offer, replaced.map(|it| it.offer))?,
+        None => awaited_by_draft(registry, offer, annex, replaced.map(|it| it.offer))?,
     };
     accounts.retain(|it| *it != principal && *it != protected);
     if is_stand_in {
         // The referee cannot consent for the private streams that a party owns.
-        let needed = needed_consents(registry, offer, replaced.map(|it| it.offer))?;
+        let needed = needed_consents(registry, offer, annex, replaced.map(|it| it.offer))?;
         accounts.extend(needed.into_iter().filter(|it| *it == protected));
     }
     let mut listed = BTreeSet::new();
@@ -295,7 +296,7 @@ fn add_own_findings(
     review: &mut AgreementReview,
     overrides: &[String],
 ) -> Result<()> {
-    let Proposal { offer, annex, replaced, offered_at, .. } = proposal;
+    let Proposal { offer, annex, terms, replaced, offered_at, .. } = proposal;
     let invoicing = Invoicing::of(offer, annex);
     review.findings.extend(invoicing.finding());
     review.findings.extend(invoicing.vat_finding());
@@ -305,7 +306,10 @@ fn add_own_findings(
     }
 
     let is_longer = replaced.is_none_or(|it| offer.end() > it.offer.end());
-    let pruned = if replaced.is_none() { retention::pruned_problem(engine, offer)? } else { None };
+    let mut pruned = if replaced.is_none() { retention::pruned_problem(engine, offer)? } else { None };
+    if pruned.is_none() {
+        pruned = edges::pruned_problem(engine, offer, annex, terms, replaced.map_or(0, |it| it.annex.items.len()))?;
+    }
     if let Some(message) = pruned {
         // No override can bring the readings back, whereas the operator can still raise the limit of the next check.
         review.findings.insert(0, ReviewFinding::new("short-retention", FindingSeverity::Error, message.into()));

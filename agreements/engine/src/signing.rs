@@ -3,6 +3,7 @@ use crate::{
     Agreements,
     actions::{allowance_steps, name_agent, prepared},
     consent::{has_narrow_holds, shared_time},
+    device_lists::{defining, lists_more},
     error::{Result, invalid, refused},
     mandates::Signer,
     names::currency_of,
@@ -41,9 +42,10 @@ pub(crate) fn proposing(
     let reviewed = reviewed(registry, offer, annex, current, signer.party, reviewed_block);
     let published = encoded.get(..offer.annexBytes as usize).unwrap_or_default();
     let mut parts = published.chunks(ANNEX_PART_BYTES).map(Bytes::copy_from_slice);
+    let mut all = defining(engine, offer, annex)?;
     let annex = parts.next().unwrap_or_default();
 
-    let mut all = match current {
+    all.extend(match current {
         None => signing(registry, offer, None, &signer, "Make the offer", |periods| IAgreements::proposeCall {
             offer: offer.clone(),
             periods,
@@ -53,7 +55,7 @@ pub(crate) fn proposing(
         Some(old) => signing(registry, offer, current, &signer, "Propose the amendment", |periods| {
             IAgreements::amendCall { current: old.clone(), offer: offer.clone(), periods, annex, reviewed }
         })?,
-    };
+    });
     for (part, index) in parts.zip(1usize..) {
         let call = IAgreements::publishCall { offer: offer.clone(), offset: (index * ANNEX_PART_BYTES) as u32, part };
         all.push(prepared(sentence!("Publish part {} of the items", index + 1), &call, U256::ZERO));
@@ -194,9 +196,10 @@ fn cost_of_amendment(
 pub(crate) fn awaited_by_draft(
     registry: &Registry<'_>,
     offer: &Offer,
+    annex: &Annex,
     current: Option<&Offer>,
 ) -> Result<Vec<Address>> {
-    let mut accounts = needed_consents(registry, offer, current)?;
+    let mut accounts = needed_consents(registry, offer, annex, current)?;
     // A party consents for its own streams by signing.
     accounts.retain(|it| ![offer.supplier, offer.customer].contains(it));
     if !current.map(|it| is_appeal(registry.engine, offer, it)).transpose()?.unwrap_or(false) {
@@ -225,7 +228,12 @@ fn is_appeal(engine: &Agreements, offer: &Offer, current: &Offer) -> Result<bool
 }
 
 /// Returns the accounts without a policy whose consent an offer needs, as `_neededConsents` in `Amendments.sol` does.
-pub(crate) fn needed_consents(registry: &Registry<'_>, offer: &Offer, current: Option<&Offer>) -> Result<Vec<Address>> {
+pub(crate) fn needed_consents(
+    registry: &Registry<'_>,
+    offer: &Offer,
+    annex: &Annex,
+    current: Option<&Offer>,
+) -> Result<Vec<Address>> {
     let parties = [offer.supplier, offer.customer];
     let is_longer = current.is_none_or(|it| offer.end() > it.end());
     let has_new_arbiter = current.is_none_or(|it| it.arbiter != offer.arbiter);
@@ -239,8 +247,15 @@ pub(crate) fn needed_consents(registry: &Registry<'_>, offer: &Offer, current: O
     for (index, shared) in offer.streams.iter().enumerate() {
         let Some(owner) = registry.owner_of(shared.stream)? else { continue };
         let new = shared_time(offer, shared);
-        let old = current.and_then(|it| Some(shared_time(it, it.streams.get(index)?)));
-        let is_wider = cuts_margin || old.is_none_or(|old| new.start() < old.start() || new.end() > old.end());
+        let is_wider = match current.and_then(|it| Some((it, it.streams.get(index)?))) {
+            Some((current, entry)) => {
+                let old = shared_time(current, entry);
+                let is_longer = new.start() < old.start() || new.end() > old.end();
+                let has_new_list = entry.device != shared.device;
+                cuts_margin || is_longer || (has_new_list && lists_more(registry.engine, entry, offer, annex)?)
+            }
+            None => true,
+        };
         roles.extend((is_wider || (has_new_arbiter && !parties.contains(&owner))).then_some((owner, ROLE_OWNER)));
     }
 

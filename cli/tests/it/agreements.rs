@@ -233,6 +233,8 @@ async fn long_the_referee_divides_what_a_silent_meter_leaves_open() {
     let mut market = Market::open();
     market.meter("old", (0..=4).map(|hour| [hour, 5_000 + 1_000 * hour])).await;
     market.offer["waitingTime"] = json!("1s");
+    // With a margin of a day or more, the period would wait for the meter.
+    market.offer["margin"] = json!("6h");
     market.offer["highest"] = json!("12.00");
     market.agree();
     market.prints("supplier", "agreement show 1 --wait", "due        2.00 EUR\nheld       10.00 EUR");

@@ -2,11 +2,15 @@
 use crate::{
     Carry, Evidence, Input, Limits, Period, Terms,
     sources::{
-        DeviceEdge, Narrowing, Neighbors, PASS_VALUES_MAX, Reach, Rejections, Streams, device_of, required_by, want,
+        DeviceEdge, ListedDevices, Narrowing, Neighbors, PASS_VALUES_MAX, Reach, Rejections, Streams, device_of,
+        required_by, want,
     },
 };
 use alloy_primitives::B256;
-use pervade_contracts::agreements::{Item, Offer, Source};
+use pervade_contracts::{
+    agreements::{Item, Offer, Source},
+    private::{Edge, Side},
+};
 use pervade_readings::series::{self, Exchange, Segment, Series, Window};
 use pervade_rules::Rules;
 use std::collections::BTreeMap;
@@ -19,6 +23,7 @@ pub struct ItemPeriod<'a> {
     /// The agreement's period, which the item's own time can cut.
     period: Period,
     neighbors: Option<&'a Neighbors>,
+    listed: Option<&'a ListedDevices>,
 }
 
 /// The bill of one item, with what explains it.
@@ -44,7 +49,13 @@ struct Service<'a> {
 impl<'a> ItemPeriod<'a> {
     /// Prepares the bill of an item, with the carry of its previous bill.
     pub fn new(offer: &'a Offer, item: &'a Item, period: Period, carry: Carry) -> Self {
-        Self { offer, item, input: Input::new(item, period, carry), period, neighbors: None }
+        Self { offer, item, input: Input::new(item, period, carry), period, neighbors: None, listed: None }
+    }
+
+    /// Adds what the offer's lists have for the item's sources. A list shares no other device.
+    #[must_use]
+    pub fn with_lists(self, listed: &'a ListedDevices) -> Self {
+        Self { listed: Some(listed), ..self }
     }
 
     /// Bills the item of an agreement, which from version 4 on has only the `neighbors` outside its shared time.
@@ -59,6 +70,13 @@ impl<'a> ItemPeriod<'a> {
         let unknown = Neighbors::new();
         let item = ItemPeriod { neighbors: Some(&unknown), ..self };
         item.services(rules).iter().flatten().flat_map(|service| service.reach.edges).flatten().collect()
+    }
+
+    /// Returns those of the [`Self::edges`] at which a source ends without a replacement.
+    pub fn final_edges(self, rules: &Rules) -> Vec<DeviceEdge> {
+        let unknown = Neighbors::new();
+        let item = ItemPeriod { neighbors: Some(&unknown), ..self };
+        item.services(rules).iter().filter_map(|services| services.last()?.reach.edges[1]).collect()
     }
 
     /// Adds the item's devices and times to those whose messages the caller is to collect.
@@ -90,7 +108,8 @@ impl<'a> ItemPeriod<'a> {
             }
             let edges = services.iter().flat_map(|service| service.reach.edges).flatten();
             let margin = edges.map(|it| it.edge.reach().saturating_add(window.margin)).max().unwrap_or(window.margin);
-            let last_edge = services.last().and_then(|service| service.reach.edges[1]);
+            // A public source has further readings after its neighbor.
+            let last_edge = services.last().and_then(|it| it.reach.edges[1]).filter(|it| it.channel.is_none());
             let is_closed = last_edge.zip(neighbors).is_some_and(|(edge, found)| found.contains_key(&edge));
 
             let mut segments = Vec::new();
@@ -121,9 +140,9 @@ impl<'a> ItemPeriod<'a> {
 
     /// Returns the original device and the replacements of each source, in the order of time.
     fn services(&self, rules: &Rules) -> Vec<Vec<Service<'a>>> {
-        let Self { offer, item, ref input, period, neighbors } = *self;
+        let Self { offer, item, ref input, period, neighbors, listed } = *self;
         let narrowing =
-            neighbors.filter(|_| rules.features.narrow_holds).map(|neighbors| Narrowing { period, neighbors });
+            neighbors.filter(|_| rules.features.narrow_holds).map(|neighbors| Narrowing { period, neighbors, listed });
         let window = input.window(offer.timing.marginSeconds.into());
         let service = |source: &'a Source, from: u64, exchange: Option<Exchange>| Service {
             source,
@@ -141,6 +160,19 @@ impl<'a> ItemPeriod<'a> {
                 replaced.reach = replaced.reach.until(change.time, window.margin);
             }
             services.push(service(&change.next, change.time, exchange));
+        }
+
+        let Some(Narrowing { neighbors, .. }) = narrowing else { return all };
+        let edge = |side, time| Edge { side, time, margin: offer.timing.marginSeconds };
+        let first = offer.boundary(0).max(item.from);
+        let last = if item.until == 0 { window.end } else { item.until.min(window.end) };
+        for services in &mut all {
+            if let Some(original) = services.first_mut().filter(|_| window.start <= first) {
+                original.reach.extend_public(original.source, edge(Side::Before, first), neighbors);
+            }
+            if let Some(latest) = services.last_mut().filter(|_| input.period.is_last) {
+                latest.reach.extend_public(latest.source, edge(Side::After, last), neighbors);
+            }
         }
         all
     }

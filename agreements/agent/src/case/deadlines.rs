@@ -8,6 +8,10 @@ use pervade_contracts::agreements::{
 };
 use pervade_sender::{Priority, Subject};
 
+/// The number of items for which each check for a silent meter follows one pause later. Billing all of them again with
+/// each reading would keep the node busy for weeks.
+const ITEMS_PER_PAUSE: u32 = 16;
+
 /// Starts the deadlines that are needed, and acts on those that have passed, each `lag` seconds late.
 pub(super) fn proceed(case: &mut Case<'_>, speaker: Speaker, priority: Priority, lag: u64) -> Result<()> {
     let agreement = case.agreement;
@@ -35,9 +39,7 @@ pub(super) fn proceed(case: &mut Case<'_>, speaker: Speaker, priority: Priority,
                 let delay = PROCEED_DELAY_SECONDS + lag;
                 has_waited(case, end, delay)? && case.has_come(seen + delay)
             }
-            Stage::Open if period == decided && period + 1 == agreement.state.periods => {
-                has_passed(case, record, lag) && !awaits_final_reading(case, end + lag)?
-            }
+            Stage::Open if period == decided => has_passed(case, record, lag) && !awaits_final_reading(case, end, lag)?,
             Stage::Open | Stage::Closed | Stage::Held if period <= decided => has_passed(case, record, lag),
             _ => false,
         };
@@ -57,15 +59,18 @@ pub(super) fn proceed(case: &mut Case<'_>, speaker: Speaker, priority: Priority,
     Ok(())
 }
 
-/// Returns whether the last period stays open for a private meter that has been silent since its end.
+/// Returns whether the period with an `end` stays open for a meter that has been silent since the end of its item.
 ///
 /// The next tenant's bill will use the meter's next reading. An estimate in this bill would not add up with that one.
-fn awaits_final_reading(case: &mut Case<'_>, end: u64) -> Result<bool> {
-    let limit = end + u64::from(case.agreement.offer.timing.rulingSeconds);
-    if case.now >= limit || !case.context.agreements.lacks_final_reading(case.agreement)? {
+fn awaits_final_reading(case: &mut Case<'_>, end: u64, lag: u64) -> Result<bool> {
+    let offer = &case.agreement.offer;
+    if !case.context.agreements.lacks_final_reading(case.agreement, case.now.saturating_sub(lag))? {
         return Ok(false);
     }
-    case.plan.wake_at(limit.min(case.now + POSTPONED_PAUSE_SECONDS_MAX));
+    let limit = end + u64::from(offer.timing.rulingSeconds) + lag;
+    let rest = u64::from(offer.itemCount / ITEMS_PER_PAUSE) * POSTPONED_PAUSE_SECONDS_MAX;
+    case.plan.rests_until = case.now + rest;
+    case.plan.wake_at(limit.min(case.now + rest + POSTPONED_PAUSE_SECONDS_MAX));
     Ok(true)
 }
 

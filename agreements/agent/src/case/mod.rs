@@ -62,7 +62,7 @@ impl Case<'_> {
         let is_own = context.serves(offer.proposer)?;
         let is_in_force = matches!(phase, Phase::Active | Phase::Ended);
 
-        let mut first_time = agreement.first_time();
+        let mut first_time = agreement.first_kept_time();
         if !is_own && !is_in_force {
             let offered = context.storage().header(agreement.state.offeredBlock)?;
             first_time = first_time_of_offer(first_time, offered.map_or(agreement.time, |it| it.timestamp));
@@ -104,6 +104,7 @@ impl Case<'_> {
                 self.plan.exposure.fail(with_remedy(&AgreementError::NoHistory { first_block: first }));
             }
             self.examine_periods(is_party)?;
+            self.plan.watch_from = self.plan.watch_from.max(self.plan.rests_until);
         }
         // A referee reviews corrections after the end, and an owner reviews amendments.
         let needs_logs = is_party || context.serves(offer.referee)? || context.serves_owner(offer)?;

@@ -29,6 +29,8 @@ pub(crate) struct Plan {
     /// The things and streams whose readings matter, and the earliest time of a turn for them.
     pub(crate) watched: BTreeSet<B256>,
     pub(crate) watch_from: u64,
+    /// The least `watch_from` while a period waits for a silent meter.
+    pub(crate) rests_until: u64,
     /// The only device and readings that can complete the bill early, if the terms declare them.
     pub(crate) delivery: Option<(B256, Delivery)>,
     /// The last block whose readings the plan has judged, or zero.

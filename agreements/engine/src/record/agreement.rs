@@ -8,6 +8,7 @@ use crate::{
     error::{AgreementError, Deadline, Result, internal, invalid},
     kept_logs::KeptLogs,
     logs::{Lookup, PlacedLog, decode, events_in, filter_for, header},
+    retention::first_time_of_neighbors,
 };
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolEvent;
@@ -290,9 +291,23 @@ impl Agreement {
 
     /// Returns the Unix second from which blocks can have readings for the undecided periods.
     pub fn first_time(&self) -> u64 {
+        self.unbilled_from().saturating_sub(u64::from(self.offer.timing.marginSeconds) + lead_seconds_max(self.rules))
+    }
+
+    /// Like [`Self::first_time`], but also for a public meter that has been silent before an item that is not billed yet.
+    ///
+    /// A node keeps these blocks if it has them, and downloads them only if a bill needs them.
+    pub fn first_kept_time(&self) -> u64 {
+        let unbilled_from = self.unbilled_from();
+        let adds_items = |pair: &&[Version]| pair[1].offer.itemCount > pair[0].offer.itemCount;
+        let added = self.versions.windows(2).filter(adds_items).map(|pair| pair[1].offer.amendment.time);
+        let starts = added.chain([self.offer.boundary(0)]).filter(|start| *start >= unbilled_from);
+        starts.map(|start| first_time_of_neighbors(&self.offer, self.rules, start)).fold(self.first_time(), u64::min)
+    }
+
+    fn unbilled_from(&self) -> u64 {
         let latest = self.periods.iter().rev().find_map(|period| period.decided.as_ref());
-        let start = latest.map_or(self.offer.boundary(0), |it| it.event.statement.billedUntil);
-        start.saturating_sub(u64::from(self.offer.timing.marginSeconds) + lead_seconds_max(self.rules))
+        latest.map_or(self.offer.boundary(0), |it| it.event.statement.billedUntil)
     }
 
     /// Returns bills, inputs or logs from the node's store.

@@ -1,39 +1,12 @@
 //! Keeps the private readings that an agreement shares in step with the times at which its items read them.
 use super::AmendmentDraft;
-use crate::offer::{OfferError, invalid};
+use crate::offer::{
+    OfferError, invalid,
+    sharing::{Span, by_fleet, spans, update_lists},
+};
 use alloy_primitives::B256;
-use pervade_contracts::agreements::{Annex, STREAMS_MAX, SharedStream, THINGS_MAX};
+use pervade_contracts::agreements::{STREAMS_MAX, SharedStream, THINGS_MAX};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The time in which a device is read, in Unix seconds. It can start at zero, and end at `u64::MAX`.
-#[derive(Clone, Copy)]
-struct Span {
-    from: u64,
-    until: u64,
-}
-
-impl Span {
-    fn join(self, other: Self) -> Self {
-        Self { from: self.from.min(other.from), until: self.until.max(other.until) }
-    }
-}
-
-/// Returns the time in which any item reads each device, by its thing and its tag.
-fn spans(annex: &Annex) -> BTreeMap<(B256, B256), Span> {
-    let mut all = BTreeMap::<_, Span>::new();
-    for item in &annex.items {
-        let end = if item.until == 0 { u64::MAX } else { item.until };
-        for (index, first) in item.sources.iter().enumerate() {
-            let changes = || item.sourceChanges.iter().filter(|change| usize::from(change.source) == index);
-            let starts = [(item.from, first)].into_iter().chain(changes().map(|change| (change.time, &change.next)));
-            for ((from, source), until) in starts.zip(changes().map(|change| change.time).chain([end])) {
-                let span = Span { from, until: until.min(end) };
-                all.entry((source.thing, source.device)).and_modify(|known| *known = known.join(span)).or_insert(span);
-            }
-        }
-    }
-    all
-}
 
 /// Returns the time in which the items read any device that a stream's entry covers.
 fn span_of(spans: &BTreeMap<(B256, B256), Span>, shared: &SharedStream) -> Option<Span> {
@@ -50,10 +23,14 @@ impl AmendmentDraft<'_> {
         }
         let field = if file.replace.is_empty() { "add" } else { "replace" };
         let offer = &mut self.offer;
+        let rules = self.current.terms.rules();
+        let is_list = |it: &SharedStream| rules.features.narrow_holds && it.is_list();
 
         let mut missing = BTreeSet::new();
         for device in &self.devices {
-            let covers = |it: &SharedStream| it.stream == device.thing && [B256::ZERO, device.tag].contains(&it.device);
+            let covers = |it: &SharedStream| {
+                it.stream == device.thing && (is_list(it) || [B256::ZERO, device.tag].contains(&it.device))
+            };
             if !device.is_private {
                 for thing in device.fleet.into_iter().chain([device.thing]) {
                     if offer.things.len() < THINGS_MAX && !offer.things.contains(&thing) {
@@ -68,10 +45,14 @@ impl AmendmentDraft<'_> {
             return Err(invalid(field, "a public agreement cannot read a private device; make a new offer"));
         }
 
-        // As in a first offer, whole fleets stand for devices that are too many.
+        // Each fleet keeps room for a list, which takes any number of later devices.
         let room = STREAMS_MAX.saturating_sub(offer.streams.len());
-        if missing.len() > room {
-            missing = missing.into_iter().map(|(stream, _)| (stream, B256::ZERO)).collect();
+        let named = offer.streams.iter().map(|it| (it.stream, it.device)).chain(missing.iter().copied());
+        let mut fleets = BTreeSet::from_iter(named.filter(|(_, tag)| !tag.is_zero()).map(|(stream, _)| stream));
+        let has_list = |fleet: &B256| offer.streams.iter().any(|it| it.stream == *fleet && is_list(it));
+        fleets.retain(|fleet| rules.features.narrow_holds && !has_list(fleet));
+        if missing.len() + fleets.len() > room {
+            missing = by_fleet(missing, rules);
         }
         if missing.len() > room {
             let reason =
@@ -83,12 +64,15 @@ impl AmendmentDraft<'_> {
 
         let spans = spans(&self.annex);
         let now = self.chain.now();
-        for shared in &mut offer.streams {
+        for shared in offer.streams.iter_mut().filter(|it| !is_list(it)) {
             // No item reads the device of a replacement that has been corrected.
             let until = if shared.until == 0 { now } else { shared.until };
             let span = span_of(&spans, shared).unwrap_or(Span { from: shared.from, until });
             shared.from = shared.from.min(span.from);
-            shared.until = if span.until == u64::MAX { 0 } else { span.until };
+            shared.until = span.written_until();
+        }
+        if rules.features.narrow_holds {
+            update_lists(offer, &self.annex, field)?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ pub(crate) mod gaps;
 mod items;
 mod offline;
 pub(crate) mod rehearsal;
+pub(crate) mod sharing;
 mod sources;
 mod subjects;
 pub(crate) mod timeline;
@@ -17,6 +18,8 @@ pub use drafter::{DraftedItem, Drafter};
 pub use gaps::{bearer, gap_bearer};
 pub use items::{ItemTerms, empty_item};
 pub use offline::{OfflineItem, bill_csv};
+pub use sharing::DeviceList;
+pub(crate) use sharing::FIRST_STREAMS_MAX;
 pub use sources::resolve_source;
 pub(crate) use sources::{last_segment, properties_of};
 
@@ -32,7 +35,7 @@ use items::Plan;
 use jiff::tz::TimeZone;
 use pervade_billing::Terms;
 use pervade_contracts::agreements::{
-    Annex, Bearer, ITEMS_MAX, Money, Offer, PAYEES_MAX, PERIODS_MAX, STREAMS_MAX, SharedStream, THINGS_MAX, Timing,
+    Annex, Bearer, ITEMS_MAX, Money, Offer, PAYEES_MAX, PERIODS_MAX, THINGS_MAX, Timing,
 };
 use pervade_rpc_types::{
     CustomTerms, InvoiceSettings, OfferFile, OfferItem, Part, Phrase, ProvedDevice, Sentence, TermsChoice, sentence,
@@ -48,8 +51,6 @@ const DURATION_MAX: u64 = 366 * DAY;
 const OFFER_DURATION_MAX: u64 = 60 * DAY;
 /// The time that people need to sign, for which a proposal stays open by default if it takes effect at once.
 pub const SIGNING_SECONDS: u64 = 15 * MINUTE;
-/// The most private streams or devices of a first offer. The contract allows as many again for replacements.
-pub(crate) const FIRST_STREAMS_MAX: usize = STREAMS_MAX / 2;
 
 /// The reason why an offer cannot be drafted or reviewed.
 #[derive(Debug, thiserror::Error)]
@@ -261,19 +262,20 @@ impl Draft {
         // `seal` fills in the accounts and the commitment to the annex.
         let details = serde_json::to_string(&Description::of(file)?).at("title")?;
         let annex = Annex { salt: B256::ZERO, details, items };
-        let offer = Offer {
+        let mut offer = Offer {
             payees: vec![Address::ZERO],
             termsHash: terms.code_hash(),
             itemCount: annex.items.len() as u32,
             maxReadings: readings,
             // Fleets come first, because they stand for the devices that do not fit.
             things: things.into_iter().map(|(_, thing)| thing).take(THINGS_MAX).collect(),
-            streams: shared(streams)?,
+            streams: sharing::first_entries(streams, terms.rules())?,
             isConfidential: is_confidential,
             timing: timing(plan, chain.now(), margin)?,
             money: money(plan, &annex, is_confidential)?,
             ..Offer::default()
         };
+        sharing::update_lists(&mut offer, &annex, "items")?;
 
         let mut draft = Self { offer, annex };
         if plan.schema.kind == Some(TemplateKind::Metered) {
@@ -383,17 +385,6 @@ pub(crate) fn check_arbiter(chain: &dyn Chain, offer: &Offer) -> Result<(), Offe
 pub(crate) fn account(chain: &dyn Chain, field: &str, name: &str) -> Result<Address, OfferError> {
     let found = chain.account(name)?.filter(|it| !it.is_zero());
     found.ok_or_else(|| invalid(field, format!("{name:?} is neither an address nor the name of a member")))
-}
-
-/// Shares single devices, or their whole streams if they are too many.
-fn shared(mut devices: BTreeSet<(B256, B256)>) -> Result<Vec<SharedStream>, OfferError> {
-    if devices.len() > FIRST_STREAMS_MAX {
-        devices = devices.into_iter().map(|(stream, _)| (stream, B256::ZERO)).collect();
-    }
-    if devices.len() > FIRST_STREAMS_MAX {
-        return Err(invalid("sources", format!("an offer reads at most {FIRST_STREAMS_MAX} private things or fleets")));
-    }
-    Ok(devices.into_iter().map(|(stream, device)| SharedStream { stream, device, from: 0, until: 0 }).collect())
 }
 
 /// Parses a deadline or a margin into seconds.

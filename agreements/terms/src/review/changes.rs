@@ -241,8 +241,14 @@ impl Changes<'_> {
         for (payee, number) in payees.iter().zip(1..) {
             facts.push((format!("Payee {number}"), self.account(*payee, NONE)?));
         }
-        for (SharedStream { stream, device, from, until }, number) in streams.iter().zip(1..) {
-            let what = if device.is_zero() { sentence!("all") } else { sentence!("the device {}", device) };
+        for (entry, number) in streams.iter().zip(1..) {
+            let SharedStream { stream, device, from, until } = entry;
+            // A list changes with the items, which have rows of their own.
+            let what = match device.is_zero() {
+                true => sentence!("all"),
+                false if entry.is_list() => sentence!("the billed devices"),
+                false => sentence!("the device {}", device),
+            };
             let from = if *from == 0 { "the start".into() } else { self.time(*from) };
             let until = if *until == 0 { "the end".into() } else { self.time(*until) };
             let shared = sentence!("{} of the stream {}, from {} until {}", what, stream, from, until);

@@ -32,8 +32,7 @@ fn shared_times(review: &mut Review<'_>) {
         for Billing { source, time, .. } in Billing::of(index, item, 0..item.sources.len(), &unbilled) {
             // A bill reads only one of the entries for a device and for its whole stream, so both must be long enough.
             let cuts = |it: &&SharedStream| {
-                let covers = it.stream == source.thing && (it.device.is_zero() || it.device == source.device);
-                covers && (it.from > time.start || (it.until != 0 && it.until < time.end))
+                it.may_share(source) && (it.from > time.start || (it.until != 0 && it.until < time.end))
             };
             let Some(shared) = offer.streams.iter().find(cuts) else { continue };
             let until = if shared.until == 0 { time.end } else { shared.until.min(time.end) };

@@ -221,7 +221,7 @@ fn compare(
     } else {
         // Without the items, the offer still says which devices it reads, and for a private one also when.
         let private = other.offer.streams.iter().map(|it| {
-            let name = if it.device.is_zero() { it.stream } else { it.device };
+            let name = if it.device.is_zero() || it.is_list() { it.stream } else { it.device };
             (name, it.from..if it.until == 0 { other.end } else { it.until })
         });
         for (name, time) in private.chain(other.offer.things.iter().map(|it| (*it, 0..other.end))) {

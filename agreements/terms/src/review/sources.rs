@@ -7,7 +7,7 @@ use super::{
 use crate::{
     money::format_decimal,
     offer::{
-        Chain, Device, FIRST_STREAMS_MAX, MappingDocument, OfferError, Report,
+        Chain, Device, DeviceList, FIRST_STREAMS_MAX, MappingDocument, OfferError, Report,
         calendar::DAY,
         gaps::bearing_party,
         properties_of,
@@ -67,8 +67,7 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
                 return Ok(());
             }
 
-            let mut shared = offer.streams.iter().filter(|it| it.stream == source.thing);
-            if device.is_private != shared.any(|it| it.device.is_zero() || it.device == source.device) {
+            if device.is_private != offer.streams.iter().any(|it| it.may_share(source)) {
                 let message = sentence!("The offer must share {} exactly if it is private.", device_name(&device));
                 review.findings.add("invalid-source", Risk::Fatal, message);
             }
@@ -154,11 +153,21 @@ fn check_replacements(review: &mut Review<'_>, index: usize) -> Result<(), Offer
 
 /// Checks that the offer shares no private readings that it does not bill.
 fn check_sharing(review: &mut Review<'_>) -> Result<(), OfferError> {
-    let Proposal { offer, annex, replaced, .. } = review.proposal;
+    let Proposal { offer, annex, replaced, terms, .. } = review.proposal;
     let sources = || annex.items.iter().flat_map(all_sources).map(|(_, source)| source);
+    for shared in offer.streams.iter().filter(|it| it.is_list()) {
+        if !terms.rules().features.narrow_holds || shared.device != DeviceList::of(offer, annex, shared.stream).id() {
+            let message = sentence!(
+                "The offer's list of devices for the private stream {} has other devices or times than its items.",
+                shared.stream
+            );
+            review.findings.add("invalid-source", Risk::Fatal, message);
+        }
+    }
+
     // An amendment cannot take a stream back, even if a replacement has made it useless.
     for shared in offer.streams.iter().skip(replaced.map_or(0, |it| it.offer.streams.len())) {
-        if sources().any(|it| it.thing == shared.stream && it.device == shared.device) {
+        if shared.is_list() || sources().any(|it| it.thing == shared.stream && it.device == shared.device) {
             continue;
         }
         let billed = sources().filter(|it| it.thing == shared.stream).map(device_of).collect();

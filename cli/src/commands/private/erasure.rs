@@ -139,10 +139,7 @@ pub(super) async fn set_retention(args: &RetentionArgs) -> Result<(), CliError> 
     if args.days != 0 && (current == 0 || args.days < current) {
         let first_kept = format_day(day_of(now()).saturating_sub(args.days));
         print_field("erases", &format!("the readings before {first_kept} UTC, and one more day every day"));
-        print_field(
-            "keeps",
-            "the readings that open agreements cover; one with more than 16 devices covers the whole fleet",
-        );
+        print_field("keeps", "the readings that open agreements cover");
         print_field("keeps", KEPT_BY_AGREEMENTS);
         confirm("Erase them? This cannot be undone.", args.yes)?;
     }

@@ -5,8 +5,8 @@
 mod public;
 mod reach;
 
-pub use public::{add_receipt, lead_seconds_max};
-pub use reach::{DeviceEdge, Neighbors, Share};
+pub use public::{add_receipt, lead_seconds_max, reading_times};
+pub use reach::{DeviceEdge, ListedDevices, Neighbors, Share};
 pub(crate) use reach::{Narrowing, Reach};
 
 use alloy_primitives::B256;

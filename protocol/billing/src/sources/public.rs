@@ -1,6 +1,6 @@
 //! Finds the messages of public devices in the logs of receipts.
 use super::{Budget, Channel, Decoded, Devices};
-use alloy_primitives::Log;
+use alloy_primitives::{B256, Log};
 use pervade_contracts::{
     ISemantics::Observed,
     signers::{Signer, signers},
@@ -23,6 +23,17 @@ pub fn add_receipt(devices: &mut Devices, logs: &[Log], budget: &Budget) {
             device.add(&decoded, budget);
         }
     }
+}
+
+/// Returns the device, the channel and the Unix second of each value in some logs that can be a neighbor.
+pub fn reading_times(logs: &[Log]) -> impl Iterator<Item = (B256, Channel, u64)> {
+    let messages =
+        logs.iter().filter_map(|log| Some((*log.topics().get(1)?, decoded(std::slice::from_ref(log), None)?)));
+    messages.flat_map(|(device, message)| {
+        let counts = |sample: &Sample| sample.value.is_some() && sample.time_source != TimeSource::Fallback;
+        let values = message.values.into_iter().filter(move |(_, sample)| counts(sample));
+        values.map(move |(channel, sample)| (device, channel, sample.time_ms / 1_000))
+    })
 }
 
 /// Groups the logs of a receipt. Those of a signed message stay together, and any other log stands for itself.

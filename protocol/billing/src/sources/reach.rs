@@ -1,36 +1,43 @@
 //! Decides which readings of a source count: exactly those that both parties and the arbiter can read.
+use super::Channel;
 use crate::Period;
 use alloy_primitives::B256;
 use pervade_contracts::{
     agreements::{Offer, SharedStream, Source},
-    private::{Edge, Side},
+    private::{Edge, ListedDevice, Side, reaches_far},
 };
 use pervade_readings::series::{Message, Window};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-/// A private stream, and the Unix seconds for which an offer shares some of its devices.
+/// A private stream, and about the Unix seconds for which some of its devices are read. Those are collected together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Share {
     /// The stream.
     pub stream: B256,
     from: u64,
     until: u64,
-    /// The device of a narrow share. Each has neighbors at other times, so they cannot be collected together.
-    device: Option<B256>,
+    /// Whether the devices are read beyond the margin. One silent meter must not extend the search for all others.
+    is_extended: bool,
 }
 
-/// An end of the time for which a private device is shared.
+/// An end of the time for which a private device is shared, or for which a public one is billed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DeviceEdge {
-    /// The stream.
+    /// The private stream, or the public thing.
     pub stream: B256,
-    /// The tag of the device, or zero for a single thing.
+    /// The tag of the device, or zero for a single or public thing.
     pub device: B256,
+    /// The channel of a public thing. The neighbor of a private device is the same for all of its channels.
+    pub channel: Option<Channel>,
     /// The end.
     pub edge: Edge,
 }
 
-/// The Unix second at the far end of the neighbor of each edge that has one.
+/// The devices in an offer's lists, by stream and tag.
+pub type ListedDevices = BTreeMap<(B256, B256), ListedDevice>;
+
+/// The Unix second at the far end of the neighbor of each edge that has one. For a public thing, any reading within the
+/// margin can stand for the nearest.
 pub type Neighbors = BTreeMap<DeviceEdge, u64>;
 
 /// What limits the bills of an agreement with narrow holds.
@@ -39,6 +46,7 @@ pub(crate) struct Narrowing<'a> {
     /// The agreement's period, before an item has cut it.
     pub(crate) period: Period,
     pub(crate) neighbors: &'a Neighbors,
+    pub(crate) listed: Option<&'a ListedDevices>,
 }
 
 /// The readings of one source that a bill can have.
@@ -58,11 +66,14 @@ impl Reach {
     /// Without its owner's consent, a private device has no readings, even if this node could read them. If the offer
     /// shares both the device and its whole stream, the entry with more of the window counts.
     pub(crate) fn of(offer: &Offer, source: &Source, window: Window, narrowing: Option<Narrowing<'_>>) -> Self {
-        let covers =
-            |it: &&SharedStream| it.stream == source.thing && (it.device.is_zero() || it.device == source.device);
-        let reaches = offer.streams.iter().filter(covers).map(|shared| {
+        let entries = offer.streams.iter().filter(|it| it.stream == source.thing);
+        let entries = entries.filter_map(|it| match narrowing {
+            Some(narrowing) if it.is_list() => Some(it.for_listed(narrowing.listed?.get(&(it.stream, source.device))?)),
+            _ => Some(it.clone()),
+        });
+        let reaches = entries.filter(|it| it.device.is_zero() || it.device == source.device).map(|shared| {
             let until = if shared.until == 0 { u64::MAX } else { shared.until };
-            let share = Share { stream: shared.stream, from: shared.from, until, device: None };
+            let share = Share { stream: shared.stream, from: shared.from, until, is_extended: false };
             let both = Window { start: window.start.max(shared.from), end: window.end.min(until), ..window };
             let reach = Self { share: Some(share), span_ms: both.span_ms(), edges: [None; 2] };
             match narrowing {
@@ -74,6 +85,19 @@ impl Reach {
         });
         let widest = reaches.max_by_key(|it| it.span_ms.end().saturating_sub(*it.span_ms.start()));
         widest.unwrap_or_else(|| Self { share: None, span_ms: window.span_ms(), edges: [None; 2] })
+    }
+
+    /// Extends the reach of a public source to its neighbor at an end of the item's time, so that the bills on both
+    /// sides of that end divide the same increase.
+    pub(crate) fn extend_public(&mut self, source: &Source, edge: Edge, neighbors: &Neighbors) {
+        if self.share.is_some() || !source.device.is_zero() || !reaches_far(edge.margin) {
+            return;
+        }
+        let at = DeviceEdge { stream: source.thing, device: B256::ZERO, channel: Some(Channel::of(source)), edge };
+        self.edges[usize::from(edge.side == Side::After)] = Some(at);
+        if let Some(&time) = neighbors.get(&at) {
+            self.span_ms = super::join(self.span_ms.clone(), Window { start: time, end: time, margin: 0 }.span_ms());
+        }
     }
 
     /// Returns the reach of a source that another one replaces at a Unix second. Its later messages cannot count, so
@@ -105,7 +129,7 @@ impl Narrowing<'_> {
     fn reach(self, offer: &Offer, share: Share, device: B256, window: Window) -> Reach {
         let edge = |side, time| {
             let edge = Edge { side, time, margin: offer.timing.marginSeconds };
-            DeviceEdge { stream: share.stream, device, edge }
+            DeviceEdge { stream: share.stream, device, channel: None, edge }
         };
         let zone = |it: DeviceEdge| it.edge.seconds(self.neighbors.get(&it).copied());
         let earliest = window.start.saturating_sub(window.margin);
@@ -125,7 +149,14 @@ impl Narrowing<'_> {
         };
 
         let span_ms = Window { start, end, margin: 0 }.span_ms();
-        Reach { share: Some(Share { device: Some(device), ..share }), span_ms, edges: [before, after] }
+        // An amendment gives each of its devices another time, which matters only in the period of that amendment.
+        let share = Share {
+            from: share.from.max(self.period.start),
+            until: share.until.min(self.period.end),
+            is_extended: start < earliest || end > latest,
+            ..share
+        };
+        Reach { share: Some(share), span_ms, edges: [before, after] }
     }
 }
 

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     amendment::{AmendmentDraft, InForce},
     offer::{
-        Draft,
+        DeviceList, Draft,
         calendar::{DAY, HOUR, format_local_time},
     },
     review::{Concurrent, Replaced, changes::CHANGES_MAX},
@@ -372,6 +372,31 @@ fn the_review_says_until_when_a_whole_fleet_is_spared_from_erasure() {
         ["all devices", "Neither erasure nor retention", end.as_str()].iter().all(|it| whole.contains(it)),
         "{whole}"
     );
+}
+
+#[test]
+fn a_list_must_have_exactly_the_devices_and_times_of_the_items() {
+    let deal = Deal::new(private_household());
+    let mut draft = deal.current.clone();
+    draft.annex.items[0].sources[0].device = B256::repeat_byte(7);
+    let changes: [fn(&mut Vec<Item>); 3] = [
+        |_| (),
+        |items| items[0].until = NOW + HOUR,
+        |items| {
+            items.push(items[0].clone());
+            items[1].sources[0].device = B256::repeat_byte(8);
+        },
+    ];
+    let findings = changes.map(|change| {
+        let mut listed = draft.annex.clone();
+        change(&mut listed.items);
+        let mut draft = draft.clone();
+        draft.offer.streams[0].device = DeviceList::of(&draft.offer, &listed, draft.offer.streams[0].stream).id();
+        let review = deal.world.review(&draft, &[]);
+        assert_eq!(messages(&review, "wide-access"), "");
+        messages(&review, "invalid-source").contains("list of devices")
+    });
+    assert_eq!(findings, [false, true, true]);
 }
 
 #[test]
