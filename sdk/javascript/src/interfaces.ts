@@ -233,6 +233,7 @@ export const privateStreamsAbi = [
 /** contracts/ISettlement.sol */
 export const settlementAbi = [
   {"inputs":[],"name":"InternalError","type":"error"},
+  {"inputs":[],"name":"InvalidDeviceList","type":"error"},
   {"inputs":[{"name":"first","type":"uint256"},{"name":"second","type":"uint256"}],"name":"LengthMismatch","type":"error"},
   {"inputs":[{"name":"limit","type":"uint8"},{"name":"maximum","type":"uint256"}],"name":"LimitExceeded","type":"error"},
   {"inputs":[{"name":"selector","type":"bytes4"}],"name":"MalformedArguments","type":"error"},
@@ -248,6 +249,8 @@ export const settlementAbi = [
   {"inputs":[],"name":"WriteInStaticCall","type":"error"},
   {"anonymous":false,"inputs":[{"indexed":true,"name":"stream","type":"bytes32"},{"indexed":false,"name":"id","type":"uint256"},{"indexed":false,"name":"device","type":"bytes32"}],"name":"HoldReleased","type":"event"},
   {"anonymous":false,"inputs":[{"indexed":true,"name":"stream","type":"bytes32"},{"indexed":true,"name":"member","type":"uint32"},{"indexed":false,"name":"id","type":"uint256"},{"indexed":false,"name":"device","type":"bytes32"},{"indexed":false,"name":"fromTime","type":"uint64"},{"indexed":false,"name":"toTime","type":"uint64"}],"name":"HoldSet","type":"event"},
+  {"inputs":[{"name":"stream","type":"bytes32"},{"name":"outer","type":"bytes32"},{"name":"inner","type":"bytes32"}],"name":"coversDevices","outputs":[{"name":"","type":"bool"}],"stateMutability":"view","type":"function"},
+  {"inputs":[{"name":"stream","type":"bytes32"},{"components":[{"name":"tag","type":"bytes32"},{"name":"from","type":"uint64"},{"name":"until","type":"uint64"}],"name":"newPages","type":"tuple[][]"},{"name":"pages","type":"bytes32[]"}],"name":"defineDeviceList","outputs":[{"name":"list","type":"bytes32"}],"stateMutability":"nonpayable","type":"function"},
   {"inputs":[{"name":"deadline","type":"uint64"}],"name":"hasPassed","outputs":[{"name":"","type":"bool"}],"stateMutability":"view","type":"function"},
   {"inputs":[{"name":"id","type":"uint256"},{"name":"stream","type":"bytes32"},{"name":"device","type":"bytes32"},{"name":"fromTime","type":"uint64"},{"name":"toTime","type":"uint64"},{"name":"readers","type":"address[]"}],"name":"setHold","outputs":[],"stateMutability":"nonpayable","type":"function"},
   {"inputs":[{"name":"duration","type":"uint32"}],"name":"startDeadline","outputs":[{"name":"deadline","type":"uint64"}],"stateMutability":"nonpayable","type":"function"}

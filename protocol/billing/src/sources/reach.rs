@@ -3,7 +3,7 @@ use super::Channel;
 use crate::Period;
 use alloy_primitives::B256;
 use pervade_contracts::{
-    agreements::{Offer, SharedStream, Source},
+    agreements::{Offer, Source},
     private::{Edge, ListedDevice, Side, reaches_far},
 };
 use pervade_readings::series::{Message, Window};
@@ -164,6 +164,7 @@ impl Narrowing<'_> {
 mod tests {
     use super::*;
     use alloy_sol_types::SolValue;
+    use pervade_contracts::agreements::SharedStream;
 
     const STREAM: B256 = B256::repeat_byte(1);
     const DEVICE: B256 = B256::repeat_byte(2);
