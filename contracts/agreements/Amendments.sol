@@ -291,7 +291,9 @@ abstract contract Amendments is Offers {
             }
             (uint64 oldFrom, uint64 oldTo) = _sharedSpan(current, i, start, oldEnd);
             (uint64 from, uint64 to) = _sharedSpan(offer, i, start, end);
-            if (from < oldFrom || to > oldTo || cutsMargin || _listsMore(current.streams[i], offer.streams[i])) needed |= bit;
+            // The margin applies to each listed device's own time, so a shorter time of the list does not make up for a longer margin.
+            bool widensList = _isList(offer.streams[i].device) && offer.timing.marginSeconds > current.timing.marginSeconds;
+            if (from < oldFrom || to > oldTo || cutsMargin || widensList || _listsMore(current.streams[i], offer.streams[i])) needed |= bit;
         }
     }
 

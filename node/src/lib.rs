@@ -63,6 +63,7 @@ pub mod shutdown;
 pub mod signer;
 pub mod sinks;
 pub mod snapshot;
+mod storage_upkeep;
 pub mod stores;
 pub mod time_travel;
 mod tls;

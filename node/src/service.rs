@@ -24,6 +24,7 @@ use crate::{
     reserve,
     shutdown::Shutdown,
     sinks::{self, SinkPositions},
+    storage_upkeep,
     time_travel::Controls,
     upgrades,
 };
@@ -95,7 +96,7 @@ pub struct Node {
     blocks: Option<oneshot::Receiver<Result<(), NodeError>>>,
     network: Option<NetworkHandle>,
     observer: Option<ObserverThread>,
-    monitors: [JoinHandle<()>; 3],
+    monitors: [JoinHandle<()>; 4],
     gateway: Option<JoinHandle<()>>,
     sinks: JoinHandle<()>,
     private: Option<RunningPrivate>,
@@ -286,6 +287,7 @@ impl Node {
         tokio::spawn(reloader.clone().follow_provider(shutdown.clone()));
         let monitors = [
             tokio::spawn(reserve::maintain(datadir, shutdown.clone())),
+            tokio::spawn(storage_upkeep::run(storage.clone(), shutdown.clone())),
             tokio::spawn(chain_time::monitor(storage, shutdown.clone())),
             tokio::spawn(upgrades::monitor(ledger.clone(), shutdown.clone())),
         ];

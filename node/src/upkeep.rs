@@ -1,7 +1,5 @@
-//! Work that no client should have to wait for: indexing things, triggers and accounts, counting the triggers in trouble,
-//! checking the blobs, and checking the records of agreements and erasing from them.
-use crate::blobs;
-use alloy_primitives::B256;
+//! Work that no client should have to wait for: indexing things and triggers, counting the triggers in trouble, and
+//! checking the records of agreements and erasing from them.
 use pervade_agreement_agent::{RecordEraser, RecordStore};
 use pervade_agreements::Agreements;
 use pervade_history::{HistoryStores, triggers::TriggerCensus};
@@ -20,13 +18,10 @@ pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &
     let mut unchecked = listed.unwrap_or_default();
     let mut census = TriggerCensus::default();
     let mut eraser = RecordEraser::default();
-    let storage = agreements.history().storage();
-    let mut next_blob = Some(B256::ZERO);
     let mut counted_at = Instant::now();
 
     while !threads.is_stopping() {
         // A client that asks gets any lasting error.
-        let is_indexing = matches!(storage.index_accounts(), Ok(false));
         if matches!(agreements.history().update_lookups(), Ok(false)) {
             continue;
         }
@@ -43,14 +38,12 @@ pub(crate) fn keep_up(agreements: &Agreements, records: &RecordStore, threads: &
         let is_erasing = threads.has_caught_up()
             && catch_unwind(AssertUnwindSafe(|| eraser.step(records, agreements))).unwrap_or(false);
 
-        // Indexing an old chain or erasing can take hours, so they take turns with the rest.
-        let is_busy = is_indexing || is_erasing;
-        if !is_busy || counted_at.elapsed() >= PAUSE {
+        // Erasing can take hours, so it takes turns with the census.
+        if !is_erasing || counted_at.elapsed() >= PAUSE {
             count_triggers(&mut census, agreements.history());
-            next_blob = next_blob.and_then(|from| blobs::patrol(storage, from));
             counted_at = Instant::now();
         }
-        if !is_busy {
+        if !is_erasing {
             threads.wait(async { tokio::time::sleep(PAUSE).await });
         }
     }

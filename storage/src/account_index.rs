@@ -278,13 +278,18 @@ impl Iterator for AccountBlocks<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let mut number = self.next.take()?;
+        let first = first_with_transactions(self.store);
+        if self.direction == Direction::Forward {
+            // Pruning can overtake a search, which must not take that for the end.
+            number = number.max(first);
+        }
         if self.indexed.contains(&number) {
             number = match self.skip_from(number) {
                 Ok(found) => found?,
                 Err(error) => return Some(Err(error)),
             };
         }
-        if !(first_with_transactions(self.store)..=self.head).contains(&number) {
+        if !(first..=self.head).contains(&number) {
             return None;
         }
         self.next = self.direction.after(number);

@@ -4,7 +4,7 @@
 //! restore, this note tells the agreements that are known not to matter from those that are not known yet.
 use crate::{
     RecordStore,
-    format::BOOKMARK,
+    format::{BOOKMARK, is_migrated},
     note::{Note, read_note},
 };
 use alloy_primitives::Address;
@@ -80,7 +80,7 @@ pub fn needed_block(directory: &Path) -> io::Result<Option<u64>> {
 /// # Errors
 /// Returns an error if the store cannot be read or written.
 pub fn start_over(directory: &Path) -> io::Result<()> {
-    if directory.exists() {
+    if is_migrated(directory)? {
         Records::salvage(directory)?;
     }
     RecordStore::open(directory.to_owned(), None, None)?.records.remove(BOOKMARK, Secrecy::Public)

@@ -7,6 +7,7 @@ use pervade_agreements::AgreementRecord;
 use pervade_chainspec::ProtocolVersion;
 use pervade_formats::{Format, Migration};
 use pervade_records::{Records, Secrecy};
+use std::{io, path::Path};
 
 /// The format of the items, bills, logs and leases of agreements, and of their agent's bookmark.
 // The directory itself is locked for each commit.
@@ -18,6 +19,11 @@ pub(crate) const DATABASE: Migration = Migration {
     description: "move the small records into a database",
     run: |directory| Records::migrate(directory, secrecy_of),
 };
+
+/// Returns whether the store in a directory has a database.
+pub(crate) fn is_migrated(directory: &Path) -> io::Result<bool> {
+    Ok(FORMAT.check(directory).map_err(io::Error::other)? >= DATABASE.version)
+}
 
 /// The agent's note of its unfinished agreements.
 pub(crate) const BOOKMARK: &str = "bookmark.json";

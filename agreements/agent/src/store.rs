@@ -3,7 +3,7 @@ use crate::{
     bookmark::Bookmark,
     context::Context,
     damage::{DamagedRecords, RecordKey},
-    format::{BOOKMARK, DATABASE, FORMAT, INVOICE_BLOCKS, lease_name, name_of, secrecy},
+    format::{BOOKMARK, FORMAT, INVOICE_BLOCKS, is_migrated, lease_name, name_of, secrecy},
     leases::{self, Fate, Lease, Purpose, RULING_SECONDS},
     note::read_note,
     problems::{LISTED_MAX, Problems},
@@ -65,7 +65,7 @@ impl RecordStore {
     /// Opens the directory for one writer, and repairs what it can. `agent` and `retained_blocks` are what
     /// [`AgreementHost`] reports of the node.
     pub fn open(directory: PathBuf, agent: Option<Address>, retained_blocks: Option<u64>) -> io::Result<Self> {
-        let has_first_format = FORMAT.check(&directory).map_err(io::Error::other)? < DATABASE.version;
+        let has_first_format = !is_migrated(&directory)?;
         let records = if has_first_format { Records::in_files(&directory)? } else { Records::open(&directory)? };
 
         // Without its lease, an offer keeps its records. Without the bookmark, the agent examines all agreements.

@@ -2,7 +2,7 @@
 use crate::{
     RecordStore,
     bookmark::{Bookmark, DAMAGED_BOOKMARK},
-    format::{BOOKMARK, INVOICE_BLOCKS, lease_name, record_named},
+    format::{BOOKMARK, INVOICE_BLOCKS, is_migrated, lease_name, record_named},
     leases,
     note::read_note,
     store::InvoiceBlocks,
@@ -20,6 +20,9 @@ use std::{io, path::Path};
 pub fn check_without_chain(directory: &Path) -> io::Result<Vec<String>> {
     let records = Records::read_only(directory)?;
     let mut problems = records.problems();
+    if is_migrated(directory)? {
+        problems.extend(Records::describe_absence(directory)?);
+    }
     if read_note::<Bookmark>(&records, BOOKMARK)?.is_damaged() {
         problems.push(DAMAGED_BOOKMARK.to_owned());
     }

@@ -157,7 +157,12 @@ fn listed(registry: &Registry<'_>, offer: &Offer, account: Address) -> Result<Ve
         }
         for device in latest_state(&registry.engine.stores).listed_devices(list.stream, list.device, None)? {
             registry.deadline.check()?;
-            all.push((name_in(registry, device.tag), say_time(offer, &list.for_listed(&device), true)));
+            let shared = list.for_listed(&device);
+            let time = match with_margin(offer, &shared, 0).is_empty() {
+                true => "for no time, but its margin can keep it from erasure".into(),
+                false => say_time(offer, &shared, true),
+            };
+            all.push((name_in(registry, device.tag), time));
         }
     }
     Ok(all)

@@ -252,7 +252,11 @@ pub(crate) fn needed_consents(
                 let old = shared_time(current, entry);
                 let is_longer = new.start() < old.start() || new.end() > old.end();
                 let has_new_list = entry.device != shared.device;
-                cuts_margin || is_longer || (has_new_list && lists_more(registry.engine, entry, offer, annex)?)
+                let widens_list = shared.is_list() && offer.timing.marginSeconds > current.timing.marginSeconds;
+                cuts_margin
+                    || is_longer
+                    || widens_list
+                    || (has_new_list && lists_more(registry.engine, entry, offer, annex)?)
             }
             None => true,
         };

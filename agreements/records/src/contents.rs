@@ -13,6 +13,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub(crate) const UNKNOWN_LOSS_REMEDY: &str = "stop the node, and run `pervade datadir repair-agreements`, which keeps the \
+                                              intact records and makes the node fetch the others";
+
 /// A file that has lost something.
 struct Damage {
     path: PathBuf,
@@ -25,10 +28,7 @@ impl Damage {
         let path = self.path.display();
         match self.is_known {
             true => format!("{path} is damaged; start the node, which rebuilds it"),
-            false => format!(
-                "{path} is damaged, and has lost unknown records; stop the node, and run `pervade datadir \
-                 repair-agreements`, which keeps the intact ones and makes the node fetch the others"
-            ),
+            false => format!("{path} is damaged, and has lost unknown records; {UNKNOWN_LOSS_REMEDY}"),
         }
     }
 }

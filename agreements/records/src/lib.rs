@@ -87,7 +87,18 @@ impl Records {
     /// Opens a directory that has been [migrated](Self::migrate), repairs its database, and takes in any pack.
     pub fn open(directory: &Path) -> io::Result<Self> {
         let records = Self::in_files(directory)?;
+        if let Some(problem) = Self::describe_absence(directory)? {
+            return Err(io::Error::new(ErrorKind::InvalidData, problem));
+        }
         Ok(Self { rows: Rows::Live(Database::open(directory)?), ..records })
+    }
+
+    /// Describes the loss if a migrated directory has neither a database nor a pack. It would otherwise seem empty.
+    pub fn describe_absence(directory: &Path) -> io::Result<Option<String>> {
+        let database = directory.join(DATABASE_FILE);
+        // A pack is removed only after the database exists.
+        let exists = directory.join(PACK_FILE).try_exists()? || database.try_exists()?;
+        Ok((!exists).then(|| format!("{} is missing; {}", database.display(), contents::UNKNOWN_LOSS_REMEDY)))
     }
 
     /// Opens a directory of either kind only for reading, as [`Self::open`] would find it. It copies the small records
@@ -115,11 +126,12 @@ impl Records {
         contents.store(directory)
     }
 
-    /// Rebuilds the database of a closed directory from its intact rows, even if the lost ones are unknown.
+    /// Rebuilds the database of a closed and migrated directory from its intact rows, even if the lost ones are unknown.
     pub fn salvage(directory: &Path) -> io::Result<()> {
         let _lock = DirectoryLock::exclusive(directory)?;
         let contents = Contents::read(directory)?;
-        if contents.problems().is_empty() { Ok(()) } else { contents.store(directory) }
+        let is_intact = contents.problems().is_empty() && Self::describe_absence(directory)?.is_none();
+        if is_intact { Ok(()) } else { contents.store(directory) }
     }
 
     /// Returns the bytes of a directory's database between two commits, if it has one.

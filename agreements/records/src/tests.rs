@@ -46,6 +46,7 @@ fn flip(directory: &Path, offset: usize) {
 #[test]
 fn pack_matches_golden_bytes() {
     let directory = tempfile::tempdir().unwrap();
+    Records::migrate(directory.path(), |_| None).unwrap();
     Records::open(directory.path()).unwrap().put("a/b", b"hi", Private).unwrap();
     // The checksums are from an independent implementation of CRC-32C.
     let summary: &[u8] = b"\xf7PVREC01\x00\x93\x78\x3a\x03\0\0\0\0\0\0\0\0\0\0\0\x01\x00\0\0\0\x01\x00";
@@ -222,4 +223,17 @@ fn store_with_unknown_losses_opens_only_after_a_salvage() {
         let found = all(&Records::open(directory).unwrap());
         assert_eq!(found.into_iter().zip(intact()).filter(|(found, intact)| found == intact).count(), 2);
     }
+}
+
+#[test]
+fn store_without_its_database_opens_only_after_a_salvage() {
+    let directory = filled();
+    let directory = directory.path();
+    assert_eq!(Records::describe_absence(directory).unwrap(), None);
+    fs::remove_file(directory.join(DATABASE_FILE)).unwrap();
+
+    let error = Records::open(directory).err().unwrap().to_string();
+    assert!(error.contains("records.redb is missing") && error.contains("repair-agreements"), "{error}");
+    Records::salvage(directory).unwrap();
+    assert_eq!(all(&Records::open(directory).unwrap()), [None, None, None]);
 }

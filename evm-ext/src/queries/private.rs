@@ -93,6 +93,11 @@ impl<'a, S: StateReader> PrivateState<'a, S> {
         self.read(|frame| private::readers(frame, stream))
     }
 
+    /// Returns whether a member can be among the readers of a stream, without listing them.
+    pub fn names_reader(&mut self, stream: B256, member: u32) -> Result<bool, StorageError> {
+        self.read(|frame| private::names_reader(frame, stream, member))
+    }
+
     /// Returns the readers whose device is one of these.
     pub fn readers_of(&mut self, stream: B256, devices: &BTreeSet<B256>) -> Result<Vec<Reader>, StorageError> {
         self.read(|frame| private::readers_of(frame, stream, devices))

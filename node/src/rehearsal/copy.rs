@@ -42,12 +42,13 @@ pub(super) fn copy_datadir(original: &DataDir, copy: &DataDir) -> Result<(), Nod
     for store in [DataDir::txpool, DataDir::consensus, DataDir::gateway] {
         copy_when_unchanged(&store(original), &store(copy)).map_err(NodeError::file("copy", store(original)))?;
     }
-    // These replace their files atomically, except for the database of agreements.
+    // The database of agreements comes first, because a record that outgrows it becomes a file.
+    let records = Records::database_bytes(&original.agreements());
+    // These replace their other files atomically.
     for store in [DataDir::agreements, DataDir::sinks, DataDir::recoveries] {
         let copied = copy_changes(&store(original), &store(copy), &mut BTreeMap::new());
         copied.map_err(NodeError::file("copy", store(original)))?;
     }
-    let records = Records::database_bytes(&original.agreements());
     if let Some(bytes) = records.map_err(NodeError::file("read", original.agreements()))? {
         let file = copy.agreements().join(DATABASE_FILE);
         fs::write(&file, bytes).map_err(NodeError::file("write", &file))?;

@@ -175,12 +175,20 @@ impl Follower {
         let mut followed = Vec::new();
         let mut others = Vec::new();
         for id in candidates {
-            let (Some(info), readers) = (head.state.stream(id)?, head.readers(id)?) else {
+            let Some(info) = head.state.stream(id)? else {
                 others.push(id);
                 continue;
             };
-            let settings = &self.service.settings;
             let owner = info.member;
+
+            // Other members' agreements can have millions of readers, which this node has no reason to list.
+            let is_named = member.map_or(Ok(false), |own| head.state.names_reader(id, own))?;
+            if !is_named && member != Some(owner) && !stored.contains(&id) {
+                others.push(id);
+                continue;
+            }
+            let readers = head.readers(id)?;
+            let settings = &self.service.settings;
             let reader = match member {
                 Some(own) if own == owner || settings.owners.contains(owner) => member,
                 _ => head.party_to_hold(id, &readers, member)?,

@@ -29,7 +29,7 @@ use crate::{
     columns::Column,
     update::StorageDiff,
 };
-use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use pervade_chainspec::params::PRECOMPILE_ADDRESSES;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -206,9 +206,10 @@ fn any_key(
     Ok(false)
 }
 
-/// Reads a blob.
+/// Reads a blob. One that does not have its hash counts as missing, because the node runs before it has checked all.
 pub(crate) fn find(database: &Database, hash: &B256) -> Result<Option<Bytes>, StorageError> {
-    Ok(database.get(Column::Content, hash.as_slice())?.map(|record| Bytes::copy_from_slice(&record)))
+    let record = database.get(Column::Content, hash.as_slice())?;
+    Ok(record.filter(|record| keccak256(&**record) == *hash).map(|record| Bytes::copy_from_slice(&record)))
 }
 
 impl ContentRef {

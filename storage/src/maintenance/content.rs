@@ -176,7 +176,7 @@ impl<'a> ContentScrubber<'a> {
 
     /// Returns whether the blob is referenced but missing. A block may have stored it since the failed read.
     fn is_content_missing(&self, hash: &B256) -> Result<bool, StorageError> {
-        Ok(self.is_referenced(hash)? && self.store.database.get(Column::Content, hash.as_slice())?.is_none())
+        Ok(self.is_referenced(hash)? && content::find(&self.store.database, hash)?.is_none())
     }
 
     /// Sets the hash at which the next scrub resumes. With `None`, the next scrub checks all blobs.

@@ -358,6 +358,7 @@ fn missing_blobs_are_reported_and_can_be_restored() {
     assert!(matches!(error, StorageError::MissingContent { hash, number: 2 } if hash == hashes[0]), "{error}");
     assert!(error.is_fatal());
     assert_eq!(storage.content(&hashes[1]).unwrap(), None, "a corrupt blob must not be served");
+    assert!(storage.view_at(1).unwrap().content(&hashes[1]).is_err(), "a corrupt blob must not be executed");
     let mut expected = hashes.to_vec();
     expected.sort_unstable();
     assert_eq!(storage.check_content().unwrap().bad, expected, "blobs referenced only by history must be reported too");

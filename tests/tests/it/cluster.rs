@@ -144,7 +144,10 @@ async fn long_snapshot_import_survives_repeated_kills() {
     node.wait_for_receipt(&hash, WAIT).await.unwrap();
     let change = Change::seat(validator.address(), &cluster.signer(0).unwrap(), 2);
     let enacted = change.pass(&node.rpc, &[&validator], WAIT).await.unwrap();
-    node.wait_for_height(enacted + 4, WAIT).await.unwrap();
+    // An export reads the state on disk, and empty blocks alone are in no hurry to write theirs.
+    node.wait_for_height(enacted + 2, WAIT).await.unwrap();
+    let last = block_of(&node.wait_for_receipt(&transfer(node, 1).await, WAIT).await.unwrap());
+    node.wait_for_height(last + 2, WAIT).await.unwrap();
 
     let file = directory.path().join("chain.snapshot");
     let datadir = directory.path().join("follower");
@@ -162,7 +165,7 @@ async fn long_snapshot_import_survives_repeated_kills() {
 
     // The node follows the chain, forwards transactions, and serves a head that verifies against the genesis file.
     let follower = cluster.follower("follower").await.unwrap();
-    let hash = transfer(&follower, 1).await;
+    let hash = transfer(&follower, 2).await;
     let included = block_of(&follower.wait_for_receipt(&hash, WAIT).await.unwrap());
     assert!(included > enacted + 2);
     assert!(verify(&follower, genesis).changes > 0);

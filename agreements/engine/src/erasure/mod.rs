@@ -28,7 +28,7 @@ use pervade_contracts::{
     agreements::{
         Annex,
         IAgreements::{agreementOfCall, idOfCall},
-        Item, Phase, Source,
+        Item, Offer, Phase, Source,
     },
     private::DAY_SECONDS,
 };
@@ -66,7 +66,8 @@ impl Agreements {
         // An offer that has never come into force is over when it expires.
         let agreement = self.get(id)?;
         let end = self.ended_at(&agreement)?.unwrap_or(agreement.offer.timing.expiry);
-        if agreement.state.phase == Phase::Active || agreement.time <= end.saturating_add(WHOLE_SECONDS) {
+        let needed_until = needed_until(&agreement.offer, agreement.state.periods, end);
+        if agreement.state.phase == Phase::Active || agreement.time <= needed_until {
             return Ok(());
         }
         let mut days = ErasedDays::default();
@@ -99,6 +100,16 @@ impl Agreements {
         }
         Ok(())
     }
+}
+
+/// Returns the last Unix second at which others may need the whole records of an agreement that has ended at `end`.
+fn needed_until(offer: &Offer, periods: u16, end: u64) -> u64 {
+    let fetched_until = end.saturating_add(WHOLE_SECONDS);
+    if offer.referee.is_zero() {
+        return fetched_until;
+    }
+    // A referee judges a correction by the original items and bills. An erasure must not take that right from a party.
+    fetched_until.max(offer.boundary(periods).saturating_add(offer.timing.correctionSeconds.into()))
 }
 
 /// The erasures of one agreement. Times are Unix seconds.
@@ -207,5 +218,25 @@ fn without_devices(details: &str, gone: &BTreeSet<(B256, B256)>) -> String {
             Value::Object(members).to_string()
         }
         _ => details.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::Address;
+
+    #[test]
+    fn records_stay_whole_while_a_referee_can_sign_a_correction() {
+        let mut offer = Offer::default();
+        offer.timing.boundaries = vec![0, 10 * DAY_SECONDS];
+        offer.timing.correctionSeconds = 365 * 86_400;
+        let last_day = |offer: &Offer| needed_until(offer, 1, 12 * DAY_SECONDS) / DAY_SECONDS;
+        assert_eq!(last_day(&offer), 12 + 30);
+
+        offer.referee = Address::with_last_byte(1);
+        assert_eq!(last_day(&offer), 10 + 365);
+        offer.timing.correctionSeconds = 0;
+        assert_eq!(last_day(&offer), 12 + 30);
     }
 }

@@ -265,14 +265,16 @@ pub(super) fn copy_tree(
         names.retain(|name| !has_records || (name != Path::new(DATABASE_FILE) && name != Path::new(PACK_FILE)));
 
         // The bookmark of agreements is a file or in the pack, and must not be newer than the records that it calls finished.
-        let (directories, files): (Vec<_>, Vec<_>) = names.iter().partition(|name| from.join(name).is_dir());
+        let is_directory = |name: &&PathBuf| from.join(name).is_dir();
         let copy = |name: &PathBuf| copy_tree(&from.join(name), &to.join(name), datadir, recipients);
-        files.into_iter().try_for_each(copy)?;
+        names.iter().filter(|name| !is_directory(name)).try_for_each(copy)?;
         if has_records {
             let pack = Records::pack(from).map_err(CliError::file("read", from))?;
             copy_file(pack.as_slice(), &stored_as(&to.join(PACK_FILE)), recipients)?;
+            // A record that has just outgrown the database can be in a new directory.
+            names = names_in(from)?;
         }
-        directories.into_iter().try_for_each(copy)?;
+        names.iter().filter(is_directory).try_for_each(copy)?;
     }
     Ok(())
 }

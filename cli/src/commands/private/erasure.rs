@@ -18,7 +18,8 @@ use serde_json::json;
 
 /// What the records of agreements keep of an erased device, for a time and for good.
 const KEPT_BY_AGREEMENTS: [&str; 2] = [
-    "the names of an agreement's items, and each bill's last billed reading, until 30 days after that agreement's end",
+    "the names of an agreement's items, and each bill's last billed reading, until 30 days after that agreement's end, \
+     or while its referee can still sign a correction",
     "what invoices show: an agreement's title, order reference, companies and reasons for corrections, even if they \
      name a device, and each bill's lines with their quantities",
 ];

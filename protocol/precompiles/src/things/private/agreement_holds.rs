@@ -334,6 +334,16 @@ impl AgreementHolds {
         Ok(devices)
     }
 
+    /// Returns whether any hold names a member. It reads no list.
+    pub(super) fn have_member(&self, frame: &mut Frame<'_>, member: u32) -> Result<bool> {
+        for device in self.devices(frame)? {
+            if self.on_device(frame, device)?.rows(frame)?.iter().any(|hold| hold.members.contains(&member)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns the readers that agreements add for some devices, or with `None` for all.
     pub(super) fn readers(&self, frame: &mut Frame<'_>, devices: Option<&BTreeSet<B256>>) -> Result<Vec<Reader>> {
         let mut readers = Vec::new();
@@ -346,11 +356,15 @@ impl AgreementHolds {
                 add(hold, device, hold.shared());
             }
         }
-        for (hold, list) in self.on_lists(frame)? {
+        let mut by_list = BTreeMap::<B256, Vec<AgreementHold>>::new();
+        self.on_lists(frame)?.into_iter().for_each(|(hold, list)| by_list.entry(list).or_default().push(hold));
+        for (list, holds) in by_list {
             for device in device_lists(frame, self.stream).devices(list, devices)? {
-                let shared = device.cut(&hold.shared());
-                if !shared.is_empty() {
-                    add(&hold, device.tag, shared);
+                for hold in &holds {
+                    let shared = device.cut(&hold.shared());
+                    if !shared.is_empty() {
+                        add(hold, device.tag, shared);
+                    }
                 }
             }
         }

@@ -37,7 +37,7 @@ pub(super) use device_lists::{covers_devices, define_device_list};
 pub use erasure::{
     PendingErasure, can_expire, first_overdue_day, hold_history, hold_history_of, pending_erasures, tombstones,
 };
-pub use readers::{Reader, Scope, readers, readers_of, scope};
+pub use readers::{Reader, Scope, names_reader, readers, readers_of, scope};
 pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};
 pub(super) use table::{Key, Row, Table};

@@ -127,6 +127,16 @@ pub fn readers(frame: &mut Frame<'_>, stream: B256) -> Result<Vec<Reader>> {
     Ok([stream.reader_table().rows(frame)?, AgreementHolds::of(&stream).readers(frame, None)?].concat())
 }
 
+/// Returns whether a member can be among the [`readers`]. Unlike theirs, its work does not grow with the lists of holds.
+///
+/// # Errors
+/// Returns an error if the stream does not exist or the state cannot be read.
+pub fn names_reader(frame: &mut Frame<'_>, stream: B256, member: u32) -> Result<bool> {
+    let stream = StreamRecord::load(frame, stream)?;
+    let is_granted = stream.reader_table().rows(frame)?.iter().any(|reader| reader.member == member);
+    Ok(is_granted || AgreementHolds::of(&stream).have_member(frame, member)?)
+}
+
 /// Returns the [`readers`] whose device is one of these. It reads no holds on other single devices.
 ///
 /// # Errors

@@ -327,6 +327,13 @@ fn an_amendment_replaces_a_list_and_needs_the_owner_only_if_that_shares_more() {
 
     let wider = deal.suggest(SUPPLIER, |offer| offer.streams[0].device = longer);
     assert_eq!(deal.awaited(&wider), [CUSTOMER, OPERATOR]);
+    // With its margin, the list has no more time than before, but the device that leaves at `swap` would have.
+    let longer_margin = deal.suggest(SUPPLIER, |offer| {
+        offer.timing.marginSeconds += 5;
+        offer.streams[0].from = START + 5;
+        offer.streams[0].until = START + PERIOD - 5;
+    });
+    assert_eq!(deal.awaited(&longer_margin), [CUSTOMER, OPERATOR]);
     let narrower = deal.suggest(SUPPLIER, |offer| offer.streams[0].device = shorter);
     deal.sign(&narrower).unwrap();
     assert_eq!(deal.readers(), [(1, START, swap + 1), (1, START, end), (2, START, swap + 1), (2, START, end)]);

@@ -408,6 +408,11 @@ impl Fleet {
             None => private::readers(frame, stream),
         });
         let mut readers = readers.unwrap();
+        for member in (1..=3).filter(|_| devices.is_none()) {
+            let is_named =
+                self.harness.as_protocol(THINGS_ADDRESS, |frame| private::names_reader(frame, stream, member));
+            assert_eq!(is_named.unwrap(), readers.iter().any(|it| it.member == member));
+        }
         readers.sort_by_key(|it| it.device);
         readers
     }
