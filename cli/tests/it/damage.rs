@@ -90,8 +90,9 @@ impl Site {
         fs::write(site.path("mapping.json"), MAPPING).unwrap();
 
         let node = site.start().unwrap();
-        let rows = Vec::from_iter((0..29).map(|hour| [start + hour * 3_600, 5_000 + 1_000 * hour]));
         for (name, id) in [("public", 1), ("private", 2)] {
+            // The meters start at different values, so that the records of their bills differ.
+            let rows = Vec::from_iter((0..29).map(|hour| [start + hour * 3_600, 5_000 * id + 1_000 * hour]));
             let added =
                 site.succeed(&format!("thing add urn:example:{name} --{name} --webhook --mapping mapping.json"));
             let field = |label| added.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next());
