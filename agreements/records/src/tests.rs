@@ -71,6 +71,7 @@ fn only_large_records_and_those_that_imitate_a_frame_are_files() {
         ("a/planted", planted, Private),
         ("note", b"0123".to_vec(), Private),
     ];
+    Records::migrate(directory, |_| None).unwrap();
     let records = Records::open(directory).unwrap();
     records.put("a/large", b"small at first", Public).unwrap();
     given.iter().for_each(|(name, bytes, secrecy)| records.put(name, bytes, *secrecy).unwrap());

@@ -26,6 +26,10 @@ fn convert(directory: &Path) -> io::Result<()> {
     if directory.join("obstacle").exists() {
         return Err(io::ErrorKind::StorageFull.into());
     }
+    // The check of a migrated store of agreements expects its database.
+    if directory.ends_with("agreements") {
+        Records::migrate(directory, |_| None)?;
+    }
     if directory.join("old").exists() { fs::remove_file(directory.join("old")) } else { Ok(()) }
 }
 
