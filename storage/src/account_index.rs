@@ -11,7 +11,8 @@
 //! - The hash of the last indexed block shows whether the chain still has those blocks. Otherwise the index starts over.
 use crate::{
     Direction, StorageError, Transaction,
-    backend::{DatabaseBatch, ReadPattern},
+    backend::ReadPattern,
+    batch::DatabaseBatch,
     blocks::read_block,
     codec::{
         RecordCursor,
@@ -144,7 +145,7 @@ impl<'a> AccountIndex<'a> {
         let store = self.store;
         let mut progress = store.accounts.progress.lock();
         let mut extent = self.extent()?;
-        let mut step = Step { store, batch: store.database.batch(), work: 0, blocks: 0 };
+        let mut step = Step { store, batch: DatabaseBatch::default(), work: 0, blocks: 0 };
         let head = store.head().number();
         let first = first_with_transactions(store);
 
@@ -187,7 +188,7 @@ fn first_with_transactions(store: &Store) -> u64 {
 /// The changes of one bounded step.
 struct Step<'a> {
     store: &'a Store,
-    batch: DatabaseBatch<'a>,
+    batch: DatabaseBatch,
     /// The number of blocks, transactions and entries that have been read.
     work: usize,
     blocks: usize,

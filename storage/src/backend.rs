@@ -3,6 +3,7 @@
 //! Simulations replace RocksDB with a [`MemoryDisk`]. This module is the only place that distinguishes the two.
 use crate::{
     StorageError,
+    batch::DatabaseBatch,
     codec::key::after_prefix,
     columns::Column,
     memory_disk::{MemoryDisk, RecordChange},
@@ -52,12 +53,6 @@ impl ReadPattern {
 struct FailureState {
     reason: Option<String>,
     watchers: Vec<Sender<String>>,
-}
-
-/// A set of writes that is applied atomically.
-pub(crate) enum DatabaseBatch<'a> {
-    Rocks { rocks: &'a DB, batch: WriteBatch },
-    Memory { changes: Vec<RecordChange> },
 }
 
 impl Database {
@@ -152,28 +147,21 @@ impl Database {
         records.status().map_err(StorageError::database("scan"))
     }
 
-    pub(crate) fn batch(&self) -> DatabaseBatch<'_> {
-        match &self.engine {
-            Engine::Rocks(rocks) => DatabaseBatch::Rocks { rocks, batch: WriteBatch::default() },
-            Engine::Memory(_) => DatabaseBatch::Memory { changes: Vec::new() },
-        }
-    }
-
     /// Writes a batch. With `sync`, this and all earlier writes are durable on return. A failure is permanent.
-    pub(crate) fn write(&self, batch: DatabaseBatch<'_>, sync: bool) -> Result<(), StorageError> {
+    pub(crate) fn write(&self, mut batch: DatabaseBatch, sync: bool) -> Result<(), StorageError> {
         self.check_writable("write")?;
+        batch.merge();
         self.puts.fetch_add(batch.len() as u64, Ordering::Relaxed);
-        let written = match (&self.engine, batch) {
-            (Engine::Rocks(rocks), DatabaseBatch::Rocks { batch, .. }) => {
+        let written = match &self.engine {
+            Engine::Rocks(rocks) => {
+                let converted = rocks_batch(rocks, &batch)?;
+                drop(batch);
                 let mut options = WriteOptions::default();
                 options.set_sync(sync);
                 options.set_memtable_insert_hint_per_batch(true);
-                rocks.write_opt(batch, &options).map_err(StorageError::database("write"))
+                rocks.write_opt(converted, &options).map_err(StorageError::database("write"))
             }
-            (Engine::Memory(disk), DatabaseBatch::Memory { changes }) => disk.write(changes, sync),
-            (Engine::Rocks(_), DatabaseBatch::Memory { .. }) | (Engine::Memory(_), DatabaseBatch::Rocks { .. }) => {
-                Err(StorageError::Stopped { reason: "the batch belongs to another database".into() })
-            }
+            Engine::Memory(disk) => disk.write(memory_batch(&batch), sync),
         };
         written.inspect_err(|error| self.fail(error.to_string()))
     }
@@ -255,48 +243,25 @@ impl Database {
     }
 }
 
-impl DatabaseBatch<'_> {
-    pub(crate) fn put(&mut self, column: Column, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        match self {
-            Self::Rocks { rocks, batch } => batch.put_cf(handle(rocks, column)?, key, value),
-            Self::Memory { changes } => changes.push((column, key.to_vec(), Some(Bytes::copy_from_slice(value)))),
-        }
-        Ok(())
-    }
-    pub(crate) fn delete(&mut self, column: Column, key: &[u8]) -> Result<(), StorageError> {
-        match self {
-            Self::Rocks { rocks, batch } => batch.delete_cf(handle(rocks, column)?, key),
-            Self::Memory { changes } => changes.push((column, key.to_vec(), None)),
-        }
-        Ok(())
-    }
-    /// Puts `value`, or deletes the key if it is `None`.
-    pub(crate) fn set<T: AsRef<[u8]> + ?Sized>(
-        &mut self,
-        column: Column,
-        key: &[u8],
-        value: Option<&T>,
-    ) -> Result<(), StorageError> {
-        match value {
-            Some(value) => self.put(column, key, value.as_ref()),
-            None => self.delete(column, key),
+fn rocks_batch(rocks: &DB, batch: &DatabaseBatch) -> Result<WriteBatch, StorageError> {
+    let mut converted = WriteBatch::default();
+    for column in Column::ALL.into_iter().filter(|column| batch.writes(*column).len() > 0) {
+        let family = handle(rocks, column)?;
+        for (key, value) in batch.writes(column) {
+            match value {
+                Some(value) => converted.put_cf(family, key, value),
+                None => converted.delete_cf(family, key),
+            }
         }
     }
-    pub(crate) fn size_bytes(&self) -> usize {
-        match self {
-            Self::Rocks { batch, .. } => batch.size_in_bytes(),
-            Self::Memory { changes } => changes
-                .iter()
-                .map(|(_, key, value)| key.len().saturating_add(value.as_ref().map_or(0, |value| value.len())))
-                .sum(),
-        }
-    }
-    pub(crate) fn len(&self) -> usize {
-        match self {
-            Self::Rocks { batch, .. } => batch.len(),
-            Self::Memory { changes } => changes.len(),
-        }
-    }
+    Ok(converted)
+}
+
+fn memory_batch(batch: &DatabaseBatch) -> Vec<RecordChange> {
+    let of_column = |column| {
+        batch.writes(column).map(move |(key, value)| (column, key.to_vec(), value.map(Bytes::copy_from_slice)))
+    };
+    Column::ALL.into_iter().flat_map(of_column).collect()
 }
 
 pub(crate) fn handle(rocks: &DB, column: Column) -> Result<&rocksdb::ColumnFamily, StorageError> {

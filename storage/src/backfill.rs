@@ -4,7 +4,7 @@
 //! of 0, because this node has not executed the backfilled blocks and does not have their state.
 use crate::{
     ExecutedBlock, StorageError,
-    backend::DatabaseBatch,
+    batch::DatabaseBatch,
     codec::{key::block_key, meta},
     columns::Column,
     commit::put_block,
@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 /// A batch of ancestors, none of which is written before [`Self::finish`].
 pub(crate) struct Backfill<'a> {
     store: &'a Store,
-    batch: DatabaseBatch<'a>,
+    batch: DatabaseBatch,
     /// The oldest block so far.
     first: u64,
     /// The hash that the next block must have.
@@ -28,7 +28,7 @@ impl<'a> Backfill<'a> {
     pub(crate) fn start(store: &'a Store) -> Result<Self, StorageError> {
         let first = store.first_block();
         let parent = store.header(first)?.ok_or(StorageError::UnknownBlock { number: first })?.parent_hash;
-        Ok(Self { store, batch: store.database.batch(), first, parent })
+        Ok(Self { store, batch: DatabaseBatch::default(), first, parent })
     }
 
     /// Adds the parent of the oldest block so far.

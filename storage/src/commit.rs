@@ -6,7 +6,7 @@
 //! ```
 use crate::{
     ExecutedBlock, RecoveredBlock, StorageError, TransactionLocation,
-    backend::DatabaseBatch,
+    batch::DatabaseBatch,
     codec::{
         block::{encode_body, encode_header, encode_location},
         chunk::{CHUNK_ENTRIES, ChunkWriter, encode_receipt, encode_transaction},
@@ -34,7 +34,7 @@ pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], s
     let tip = store.tip();
     check_block(first, &tip)?;
 
-    let mut batch = store.database.batch();
+    let mut batch = DatabaseBatch::default();
     let mut parent = tip.head.header();
     for (executed, certificate) in blocks {
         let next_validators = validator_change(store, parent, executed)?;
@@ -137,7 +137,7 @@ pub(crate) fn check_state(executed: &ExecutedBlock, tip: &Tip) -> Result<(), Sto
 }
 
 /// Adds all of a block's records to `batch`, except for its state.
-pub(crate) fn put_block(batch: &mut DatabaseBatch<'_>, executed: &ExecutedBlock) -> Result<(), StorageError> {
+pub(crate) fn put_block(batch: &mut DatabaseBatch, executed: &ExecutedBlock) -> Result<(), StorageError> {
     let block = &*executed.block;
     let number = block.number();
     let key = block_key(number);
@@ -156,7 +156,7 @@ pub(crate) fn put_block(batch: &mut DatabaseBatch<'_>, executed: &ExecutedBlock)
     Ok(())
 }
 
-fn put_transactions(batch: &mut DatabaseBatch<'_>, block: &RecoveredBlock) -> Result<(), StorageError> {
+fn put_transactions(batch: &mut DatabaseBatch, block: &RecoveredBlock) -> Result<(), StorageError> {
     let transactions = &block.block.body.transactions;
     let chunks = transactions.chunks(CHUNK_ENTRIES as usize).zip(block.senders.chunks(CHUNK_ENTRIES as usize));
     for (chunk, (transactions, senders)) in (0u32..).zip(chunks) {
@@ -169,7 +169,7 @@ fn put_transactions(batch: &mut DatabaseBatch<'_>, block: &RecoveredBlock) -> Re
     Ok(())
 }
 
-fn put_receipts(batch: &mut DatabaseBatch<'_>, executed: &ExecutedBlock) -> Result<(), StorageError> {
+fn put_receipts(batch: &mut DatabaseBatch, executed: &ExecutedBlock) -> Result<(), StorageError> {
     let mut gas = 0u64;
     let mut logs = 0u64;
     for (chunk, receipts) in (0u32..).zip(executed.receipts.chunks(CHUNK_ENTRIES as usize)) {
@@ -187,21 +187,11 @@ fn put_receipts(batch: &mut DatabaseBatch<'_>, executed: &ExecutedBlock) -> Resu
     Ok(())
 }
 
-/// Adds the transaction lookups in sorted order, which RocksDB inserts faster.
-fn put_lookups(batch: &mut DatabaseBatch<'_>, block: &RecoveredBlock) -> Result<(), StorageError> {
+fn put_lookups(batch: &mut DatabaseBatch, block: &RecoveredBlock) -> Result<(), StorageError> {
     let block_number = block.number();
-    let mut lookups: Vec<_> = block
-        .block
-        .body
-        .transactions
-        .iter()
-        .zip(0u32..)
-        .map(|(transaction, index)| (transaction.tx_hash(), index))
-        .collect();
-    lookups.sort_unstable();
-    for (hash, index) in lookups {
+    for (transaction, index) in block.block.body.transactions.iter().zip(0u32..) {
         let at = encode_location(&TransactionLocation { block_number, index });
-        batch.put(Column::TransactionLookup, hash.as_slice(), &at)?;
+        batch.put(Column::TransactionLookup, transaction.tx_hash().as_slice(), &at)?;
     }
     Ok(())
 }

@@ -4,7 +4,8 @@
 //! last and synced, so a directory without it is incomplete.
 use crate::{
     Account, Block, ExecutedBlock, RecoveredBlock, StateUpdate, StorageError,
-    backend::{Database, DatabaseBatch},
+    backend::Database,
+    batch::DatabaseBatch,
     codec::{
         FORMAT,
         account::{account_leaf, encode_account, encode_slot, slot_leaf},
@@ -28,7 +29,7 @@ const ACCOUNTS_PER_BATCH: usize = 32_768;
 const SLOTS_PER_BATCH: usize = 65_536;
 
 pub(crate) fn write(database: &Database, spec: &ChainSpec) -> Result<(), StorageError> {
-    let mut batch = database.batch();
+    let mut batch = DatabaseBatch::default();
     batch.put(Column::Meta, meta::FORMAT, &FORMAT.oldest.to_be_bytes())?;
     database.write(batch, true)?;
 
@@ -39,7 +40,7 @@ pub(crate) fn write(database: &Database, spec: &ChainSpec) -> Result<(), Storage
     }
     let number = block_key(header.number);
     let hash = spec.genesis_hash();
-    let mut batch = database.batch();
+    let mut batch = DatabaseBatch::default();
     put_block(&mut batch, &block(spec))?;
     batch.put(Column::Meta, meta::HEAD, &meta::encode_head(header.number, &hash))?;
     batch.put(Column::Meta, meta::STATE, &number)?;
@@ -71,7 +72,7 @@ fn write_accounts(database: &Database, spec: &ChainSpec) -> Result<B256, Storage
 
     let mut root = EMPTY_ROOT_HASH;
     for accounts in by_hash.chunks(ACCOUNTS_PER_BATCH) {
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         let mut leaves = Vec::with_capacity(accounts.len());
         for (owner, address, genesis) in accounts {
             let code = genesis.code.as_ref().filter(|code| !code.is_empty());
@@ -102,7 +103,7 @@ fn write_slots(
     by_hash.sort_unstable_by_key(|(key, ..)| *key);
     let mut root = EMPTY_ROOT_HASH;
     for slots in by_hash.chunks(SLOTS_PER_BATCH) {
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         let mut leaves = Vec::with_capacity(slots.len());
         for (key, slot, value) in slots {
             batch.put(Column::Slots, &slot_key(address, slot), &encode_slot(value))?;
@@ -116,7 +117,7 @@ fn write_slots(
 /// Adds leaves to a trie, writes the changed nodes together with `batch`, and returns the new root.
 fn write_nodes(
     database: &Database,
-    mut batch: DatabaseBatch<'_>,
+    mut batch: DatabaseBatch,
     owner: Option<&B256>,
     root: B256,
     leaves: &[(B256, Option<Vec<u8>>)],

@@ -16,7 +16,8 @@
 //! newest to the oldest. An outdated current record gives the same result, because the oldest patch of each byte wins.
 use crate::{
     StateUpdate, StorageError,
-    backend::{Database, DatabaseBatch, ReadPattern},
+    backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::{
         account::{encode_account, encode_slot},
         key::{KIND_ACCOUNT, KIND_ACCOUNT_NODE, KIND_CONTENT_REF, KIND_SLOT, KIND_STORAGE_NODE, StateKey, block_key},
@@ -85,10 +86,9 @@ pub(crate) fn value_as_of(database: &Database, key: &[u8], number: u64) -> Resul
 
 /// Adds the state updates of consecutive blocks to `batch`: each block's history, the final value of each key, and the
 /// `state` marker.
-pub(crate) fn write_updates(batch: &mut DatabaseBatch<'_>, group: &[Arc<StateUpdate>]) -> Result<(), StorageError> {
-    let mut rest = group;
-    while let Some((update, later)) = rest.split_first() {
-        let index = UpdateWriter { batch, number: update.number, later, index: Vec::new() }.write(update)?;
+pub(crate) fn write_updates(batch: &mut DatabaseBatch, group: &[Arc<StateUpdate>]) -> Result<(), StorageError> {
+    for update in group {
+        let index = UpdateWriter { batch, number: update.number, index: Vec::new() }.write(update)?;
         if !index.is_empty() {
             batch.put(Column::HistoryIndex, &block_key(update.number), &index)?;
         }
@@ -99,20 +99,17 @@ pub(crate) fn write_updates(batch: &mut DatabaseBatch<'_>, group: &[Arc<StateUpd
             batch.put(Column::Content, hash.as_slice(), content)?;
         }
         batch.put(Column::Meta, meta::STATE, &block_key(update.number))?;
-        rest = later;
     }
     Ok(())
 }
 
-struct UpdateWriter<'a, 'b> {
-    batch: &'a mut DatabaseBatch<'b>,
+struct UpdateWriter<'a> {
+    batch: &'a mut DatabaseBatch,
     number: u64,
-    /// The later updates in the same batch.
-    later: &'a [Arc<StateUpdate>],
     index: Vec<u8>,
 }
 
-impl UpdateWriter<'_, '_> {
+impl UpdateWriter<'_> {
     /// Writes the update and returns its `history_index` record.
     fn write(mut self, update: &StateUpdate) -> Result<Vec<u8>, StorageError> {
         for diff in &update.accounts {
@@ -126,19 +123,22 @@ impl UpdateWriter<'_, '_> {
                 self.change(StateKey::Slot(&diff.address, slot), before.as_ref(), after.as_ref())?;
             }
         }
-        for node in &update.account_nodes {
-            self.change_node(None, node)?;
-        }
+        self.change_nodes(None, &update.account_nodes)?;
         for diff in &update.storages {
-            for node in &diff.nodes {
-                self.change_node(Some(&diff.owner), node)?;
-            }
+            self.change_nodes(Some(&diff.owner), &diff.nodes)?;
         }
         for (reference, after) in &update.content.refs {
             let [before, after] = [!after, *after].map(|exists| exists.then_some(REFERENCE));
             self.change(reference.state_key(), before.as_ref(), after.as_ref())?;
         }
         Ok(self.index)
+    }
+
+    /// Writes nodes in the order of their keys, which start with the length of the path.
+    fn change_nodes(&mut self, owner: Option<&B256>, nodes: &[NodeChange]) -> Result<(), StorageError> {
+        let mut nodes = Vec::from_iter(nodes);
+        nodes.sort_by_key(|node| node.path.len());
+        nodes.into_iter().try_for_each(|node| self.change_node(owner, node))
     }
 
     fn change_node(&mut self, owner: Option<&B256>, node: &NodeChange) -> Result<(), StorageError> {
@@ -158,22 +158,20 @@ impl UpdateWriter<'_, '_> {
         before: Option<&T>,
         after: Option<&T>,
     ) -> Result<(), StorageError> {
-        let mut bytes = key.with_kind();
-        if !self.later.iter().any(|update| update.changes(key)) {
-            self.batch.set(key.column(), &bytes[1..], after)?;
-        }
-        self.index.extend_from_slice(&bytes);
-        bytes.extend_from_slice(&self.number.to_be_bytes());
-        self.batch.put(Column::History, &bytes, before.map_or(&[], |before| before.as_ref()))
+        let start = self.index.len();
+        key.push_with_kind(&mut self.index);
+        let end = self.index.len();
+        self.batch.set(key.column(), &self.index[start.saturating_add(1)..], after)?;
+
+        self.index.extend_from_slice(&self.number.to_be_bytes());
+        self.batch.put(Column::History, &self.index[start..], before.map_or(&[], |before| before.as_ref()))?;
+        self.index.truncate(end);
+        Ok(())
     }
 }
 
 /// Adds to `batch` the writes that revert the state from block `number` to its parent.
-pub(crate) fn revert_block(
-    database: &Database,
-    batch: &mut DatabaseBatch<'_>,
-    number: u64,
-) -> Result<(), StorageError> {
+pub(crate) fn revert_block(database: &Database, batch: &mut DatabaseBatch, number: u64) -> Result<(), StorageError> {
     if let Some(index) = database.get(Column::HistoryIndex, &block_key(number))? {
         let mut hashes = BTreeSet::new();
         let mut created = BTreeSet::new();
@@ -224,7 +222,7 @@ pub(crate) struct PruneProgress {
 /// only that history references. New blobs must be added to the batch after this call.
 pub(crate) fn prune(
     database: &Database,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     from: u64,
     last: u64,
     blocks_max: usize,

@@ -48,6 +48,7 @@
 mod account_index;
 mod backend;
 mod backfill;
+mod batch;
 mod block;
 mod block_watch;
 mod blocks;

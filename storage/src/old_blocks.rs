@@ -7,7 +7,7 @@
 //! ```
 use crate::{
     StorageError,
-    backend::DatabaseBatch,
+    batch::DatabaseBatch,
     codec::{key::block_key, meta},
     columns::Column,
     directory::Store,
@@ -27,11 +27,7 @@ pub(crate) fn window_start(store: &Store, kept: u64) -> u64 {
 }
 
 /// Adds incremental block pruning to `batch` after `added` new blocks, if pruning is enabled.
-pub(crate) fn prune_incrementally(
-    store: &Store,
-    batch: &mut DatabaseBatch<'_>,
-    added: u64,
-) -> Result<(), StorageError> {
+pub(crate) fn prune_incrementally(store: &Store, batch: &mut DatabaseBatch, added: u64) -> Result<(), StorageError> {
     match store.options.blocks_kept {
         Some(kept) => prune_except_latest(store, batch, kept, added.saturating_mul(DELETED_PER_BLOCK)),
         None => Ok(()),
@@ -41,7 +37,7 @@ pub(crate) fn prune_incrementally(
 /// Adds to `batch` the deletion of up to `deleted_max` blocks, except for the latest `kept` and those still needed.
 pub(crate) fn prune_except_latest(
     store: &Store,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     kept: u64,
     deleted_max: u64,
 ) -> Result<(), StorageError> {

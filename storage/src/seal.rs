@@ -4,7 +4,8 @@
 //! written with their blocks.
 use crate::{
     ExecutedBlock, StorageError,
-    backend::{DatabaseBatch, ReadPattern},
+    backend::ReadPattern,
+    batch::DatabaseBatch,
     codec::{RecordCursor, key::block_key},
     columns::Column,
     directory::Store,
@@ -90,7 +91,7 @@ impl<'a> Seals<'a> {
         let store = self.store;
         let _guard = store.committing.lock();
         let database = &store.database;
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         let mut stored = Vec::new();
         database.for_each(Column::ValidatorChanges, &[], |key, _| {
             stored.push(key.to_vec());
@@ -120,7 +121,7 @@ impl<'a> Seals<'a> {
         if count >= EQUIVOCATIONS_PER_HEIGHT_MAX || database.get(Column::Equivocations, &key)?.is_some() {
             return Ok(false);
         }
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.put(Column::Equivocations, &key, proof)?;
         database.write(batch, true)?;
         Ok(true)
@@ -162,7 +163,7 @@ pub(crate) fn validator_change<'a>(
 
 /// Adds a block's certificate and validator set change to `batch`.
 pub(crate) fn put_seal(
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     number: u64,
     certificate: Option<&Bytes>,
     next_validators: Option<&Bytes>,

@@ -10,6 +10,7 @@ use crate::{
     StateView, StorageError, StorageOptions, StoredEquivocation, Transaction, TransactionLocation, ValidatorChange,
     account_index::AccountIndex,
     backfill::Backfill,
+    batch::DatabaseBatch,
     blocks::{read_block, read_receipts},
     codec::{
         block::{decode_header_prefix, decode_location, decode_transaction_count},
@@ -576,7 +577,7 @@ impl Storage {
     #[doc(hidden)]
     pub fn corrupt_log_index(&self, number: u64) -> Result<(), StorageError> {
         let database = &self.store().database;
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         for key in log_index::keys(&self.receipts(number)?.unwrap_or_default()) {
             batch.delete(Column::LogIndex, &key.at(number))?;
         }
@@ -951,7 +952,7 @@ impl Storage {
     #[doc(hidden)]
     pub fn corrupt_content(&self, hash: &B256, replacement: Option<&[u8]>) -> Result<(), StorageError> {
         let database = &self.store().database;
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.set(Column::Content, hash.as_slice(), replacement)?;
         database.write(batch, true)
     }

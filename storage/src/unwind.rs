@@ -2,7 +2,8 @@
 //! reorganizes.
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch},
+    backend::Database,
+    batch::DatabaseBatch,
     blocks::{read_block, read_receipts},
     codec::{
         block::decode_header_prefix,
@@ -64,7 +65,7 @@ impl<'a> Unwinder<'a> {
 
         // Each batch moves the head marker too, so a crash leaves a consistent chain.
         for block in (number.saturating_add(1)..=head).rev() {
-            let mut batch = database.batch();
+            let mut batch = DatabaseBatch::default();
             history::revert_block(database, &mut batch, block)?;
             let parent = block.saturating_sub(1);
             let hash = store.block_hash(parent)?.ok_or(StorageError::UnknownBlock { number: parent })?;
@@ -85,7 +86,7 @@ impl<'a> Unwinder<'a> {
 }
 
 /// Adds to `batch` the deletion of a block's body, transactions, receipts and index entries.
-pub(crate) fn delete_body(database: &Database, batch: &mut DatabaseBatch<'_>, number: u64) -> Result<(), StorageError> {
+pub(crate) fn delete_body(database: &Database, batch: &mut DatabaseBatch, number: u64) -> Result<(), StorageError> {
     let Some(block) = read_block(database, number)? else { return Err(StorageError::UnknownBlock { number }) };
     let receipts = read_receipts(database, number)?.unwrap_or_default();
     for log_key in log_index::keys(&receipts) {
@@ -102,11 +103,7 @@ pub(crate) fn delete_body(database: &Database, batch: &mut DatabaseBatch<'_>, nu
 }
 
 /// Adds to `batch` the deletion of a block's header and certificate.
-pub(crate) fn delete_header(
-    database: &Database,
-    batch: &mut DatabaseBatch<'_>,
-    number: u64,
-) -> Result<(), StorageError> {
+pub(crate) fn delete_header(database: &Database, batch: &mut DatabaseBatch, number: u64) -> Result<(), StorageError> {
     let key = block_key(number);
     if let Some(header) = database.get(Column::Headers, &key)? {
         batch.delete(Column::BlockNumbers, decode_header_prefix(&header)?.0.as_slice())?;

@@ -1,10 +1,7 @@
 //! Defines [`StateUpdate`], the effect of one block on the flat state and the tries.
 use crate::{
     Account, AccountChange, StateChanges, StateReader, StateView, StorageError,
-    codec::{
-        account::{account_leaf, slot_leaf},
-        key::StateKey,
-    },
+    codec::account::{account_leaf, slot_leaf},
     content::ContentDiff,
     trie::{LeafChange, NoNodes, NodeChange, update_leaves, update_trie},
 };
@@ -123,16 +120,6 @@ impl StateUpdate {
         };
         let index = nodes.binary_search_by(|diff| diff.path.cmp(path)).ok()?;
         nodes.get(index)
-    }
-
-    /// Returns whether the block changed this key.
-    pub(crate) fn changes(&self, key: StateKey<'_>) -> bool {
-        match key {
-            StateKey::Account(address) => self.account(address).is_some(),
-            StateKey::Slot(address, slot) => self.slot(address, slot).is_some(),
-            StateKey::Node(owner, path) => self.node(owner, path).is_some(),
-            StateKey::ContentRef(reference) => self.content.reference(reference).is_some(),
-        }
     }
 
     /// Returns the block's changes to an account's storage.

@@ -10,8 +10,8 @@
 //! Consecutive blocks tend to change the same accounts and upper trie nodes. The writer therefore groups blocks, and
 //! writes only the final value of each key as its current record. Until then, reads are served from the layers.
 use crate::{
-    RecoveredBlock, StateUpdate, StorageError, codec::key::block_key, codec::meta, columns::Column, directory::Store,
-    history, old_blocks,
+    RecoveredBlock, StateUpdate, StorageError, batch::DatabaseBatch, codec::key::block_key, codec::meta,
+    columns::Column, directory::Store, history, old_blocks,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
@@ -254,7 +254,7 @@ fn run(store: &Store) {
 fn write(store: &Store, group: &[Arc<StateUpdate>], prune_from: &mut u64) -> Result<(), StorageError> {
     let (Some(first), Some(last)) = (group.first(), group.last()) else { return Ok(()) };
     let number = last.number;
-    let mut batch = store.database.batch();
+    let mut batch = DatabaseBatch::default();
     let first_kept = store.options.history.first_kept(number).min(store.holds.first_held_state());
     let first_state = store.first_state.fetch_max(first_kept, Ordering::SeqCst).max(first_kept);
     // This batch's own history is not in the database yet, so it cannot be pruned.
@@ -273,6 +273,7 @@ fn write(store: &Store, group: &[Arc<StateUpdate>], prune_from: &mut u64) -> Res
     history::write_updates(&mut batch, group)?;
 
     store.writing_to.store(number, Ordering::SeqCst);
+    batch.merge();
     metrics::counter!("pervade_storage_state_written_bytes").increment(batch.size_bytes() as u64);
     store.database.write(batch, false)?;
     let mut tip = store.tip.write();

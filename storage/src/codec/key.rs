@@ -94,6 +94,12 @@ impl StateKey<'_> {
     /// ```
     pub(crate) fn with_kind(self) -> Vec<u8> {
         let mut key = Vec::with_capacity(1 + 32 + 20 + 32 + 8);
+        self.push_with_kind(&mut key);
+        key
+    }
+
+    /// Appends [`Self::with_kind`].
+    pub(crate) fn push_with_kind(self, key: &mut Vec<u8>) {
         match self {
             Self::Account(address) => {
                 key.push(KIND_ACCOUNT);
@@ -106,12 +112,12 @@ impl StateKey<'_> {
             }
             Self::Node(None, path) => {
                 key.push(KIND_ACCOUNT_NODE);
-                push_path(path, &mut key);
+                push_path(path, key);
             }
             Self::Node(Some(owner), path) => {
                 key.push(KIND_STORAGE_NODE);
                 key.extend_from_slice(owner.as_slice());
-                push_path(path, &mut key);
+                push_path(path, key);
             }
             Self::ContentRef(ContentRef { hash, address, slot }) => {
                 key.push(KIND_CONTENT_REF);
@@ -119,7 +125,6 @@ impl StateKey<'_> {
                 key.extend_from_slice(&slot_key(address, slot));
             }
         }
-        key
     }
 }
 

@@ -23,7 +23,8 @@ pub use references::{ContentCursor, ContentSlots};
 
 use crate::{
     StateChanges, StateView, StorageError,
-    backend::{Database, DatabaseBatch, ReadPattern},
+    backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::key::{KIND_CONTENT_REF, StateKey},
     codec::meta::decode_u64,
     columns::Column,
@@ -93,7 +94,7 @@ impl ContentDiff {
 }
 
 /// Adds a reference record for the current state to `batch`.
-pub(crate) fn put_reference(batch: &mut DatabaseBatch<'_>, reference: &ContentRef) -> Result<(), StorageError> {
+pub(crate) fn put_reference(batch: &mut DatabaseBatch, reference: &ContentRef) -> Result<(), StorageError> {
     let key = reference.state_key();
     batch.put(key.column(), &key.with_kind()[1..], REFERENCE)
 }
@@ -131,7 +132,7 @@ pub(crate) fn reference_hash(key: &[u8]) -> Option<B256> {
 /// pruned.
 pub(crate) fn free_after_pruning(
     database: &Database,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     hashes: &BTreeSet<B256>,
     last: u64,
 ) -> Result<FreedContent, StorageError> {
@@ -142,7 +143,7 @@ pub(crate) fn free_after_pruning(
 /// `created` holds the `content_refs` keys that the block created.
 pub(crate) fn free_after_revert(
     database: &Database,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     hashes: &BTreeSet<B256>,
     number: u64,
     created: &BTreeSet<Vec<u8>>,
@@ -152,7 +153,7 @@ pub(crate) fn free_after_revert(
 
 fn free(
     database: &Database,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     hashes: &BTreeSet<B256>,
     keeps_reference: impl Fn(&[u8]) -> bool,
     keeps_history_entry: impl Fn(u64) -> bool,

@@ -13,6 +13,7 @@ use super::check::{CheckReport, PROBLEMS_MAX};
 use crate::{
     StorageError,
     backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::{
         account::decode_slot,
         key::{KIND_CONTENT_REF, decode_slot_key},
@@ -105,7 +106,7 @@ impl<'a> ContentScrubber<'a> {
         let store = self.store;
         let _committing = store.committing.lock();
         store.database.check_writable("restore blobs")?;
-        let mut batch = store.database.batch();
+        let mut batch = DatabaseBatch::default();
         let mut restored = 0usize;
         for content in contents {
             let hash = keccak256(content);
@@ -148,7 +149,7 @@ impl<'a> ContentScrubber<'a> {
         if self.store.database.get(Column::Meta, meta::SOUGHT_CONTENT)?.is_some() {
             return Ok(());
         }
-        let mut batch = self.store.database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.put(Column::Meta, meta::SOUGHT_CONTENT, hash.as_slice())?;
         self.store.database.write(batch, true)
     }
@@ -159,7 +160,7 @@ impl<'a> ContentScrubber<'a> {
         let database = &self.store.database;
         let Some(record) = database.get(Column::Meta, meta::SOUGHT_CONTENT)? else { return Ok(()) };
         let hash = decode_hash(&record)?;
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.delete(Column::Meta, meta::SOUGHT_CONTENT)?;
         for address in PRECOMPILE_ADDRESSES {
             database.for_each(Column::Slots, address.as_slice(), |key, record| {
@@ -181,7 +182,7 @@ impl<'a> ContentScrubber<'a> {
 
     /// Sets the hash at which the next scrub resumes. With `None`, the next scrub checks all blobs.
     fn set_scrub_position(&self, next: Option<B256>) -> Result<(), StorageError> {
-        let mut batch = self.store.database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.set(Column::Meta, meta::CONTENT_MARK, next.as_ref())?;
         self.store.database.write(batch, true)
     }

@@ -1,6 +1,7 @@
 //! On-demand pruning of blocks and state history.
 use crate::{
     FreedContent, StorageError,
+    batch::DatabaseBatch,
     codec::{key::block_key, meta},
     columns::Column,
     directory::Store,
@@ -59,7 +60,7 @@ impl<'a> Pruner<'a> {
         let mut reclaim_at = FIRST_RECLAIM_RECORDS;
         loop {
             let first = store.first_block();
-            let mut batch = store.database.batch();
+            let mut batch = DatabaseBatch::default();
             old_blocks::prune_except_latest(store, &mut batch, blocks, BLOCKS_PER_BATCH as u64)?;
             let done = store.first_block() == first;
             deleted = deleted.saturating_add(batch.len());
@@ -96,7 +97,7 @@ impl<'a> Pruner<'a> {
         let mut from = 0;
         let mut freed = FreedContent::default();
         loop {
-            let mut batch = store.database.batch();
+            let mut batch = DatabaseBatch::default();
             batch.put(Column::Meta, meta::FIRST_STATE, &block_key(first_state))?;
             let pruned = history::prune(&store.database, &mut batch, from, first_state, BLOCKS_PER_BATCH)?;
             from = pruned.next;

@@ -5,7 +5,8 @@
 use super::ObservationRecord;
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch, ReadPattern},
+    backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::{
         RecordCursor,
         observation::{Field, Row, Value, key},
@@ -121,7 +122,7 @@ impl<K: AsRef<[u8]> + Clone + Hash + Ord> Numbering<K> {
     }
 
     /// Adds the new entries to `batch`.
-    pub(super) fn save(&mut self, batch: &mut DatabaseBatch<'_>) -> Result<(), StorageError> {
+    pub(super) fn save(&mut self, batch: &mut DatabaseBatch) -> Result<(), StorageError> {
         for (entry, number) in std::mem::take(&mut self.added) {
             batch.put(Column::ObservationNames, &self.table.entry_key(entry.as_ref()), &key(&[number]))?;
             batch.put(Column::ObservationNames, &self.table.number_key(number), entry.as_ref())?;

@@ -8,7 +8,8 @@ use super::{
 };
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch},
+    backend::Database,
+    batch::DatabaseBatch,
     codec::observation::{
         BUCKETS, BUCKETS_OF_NAME, BUCKETS_OF_SERIES, BlockRow, EPOCHS_OF_NAME, Field, Row, Value, bucket_of,
         decode_block, epoch_of, key, row_key,
@@ -61,7 +62,7 @@ impl EntryWriter {
     pub(super) fn put_block(
         &mut self,
         database: &Database,
-        batch: &mut DatabaseBatch<'_>,
+        batch: &mut DatabaseBatch,
         block: u64,
         observations: &[ObservationRecord],
     ) -> Result<(), StorageError> {
@@ -194,7 +195,7 @@ fn have_same_field(one: &ObservationRecord, other: &ObservationRecord) -> bool {
 /// Adds to `batch` the deletion of the entries of the block with this record.
 pub(super) fn delete_block(
     dictionary: &mut Dictionary<'_>,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     block: u64,
     record: &[u8],
 ) -> Result<(), StorageError> {

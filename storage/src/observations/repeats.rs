@@ -5,7 +5,8 @@
 use super::{ObservationRecord, dictionary::Dictionary};
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch, ReadPattern},
+    backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::{
         RecordCursor, meta,
         observation::{Row, bucket_of, bucket_start, key},
@@ -158,6 +159,6 @@ pub(super) fn unmarked_blocks(database: &Database, next: u64) -> Result<u64, Sto
 }
 
 /// Adds to `batch` the record that the blocks from `first` up to `next` have their marks.
-pub(super) fn put_marked(batch: &mut DatabaseBatch<'_>, first: u64, next: u64) -> Result<(), StorageError> {
+pub(super) fn put_marked(batch: &mut DatabaseBatch, first: u64, next: u64) -> Result<(), StorageError> {
     batch.put(Column::Meta, meta::MARKED, &[first.to_be_bytes(), next.to_be_bytes()].concat())
 }

@@ -9,7 +9,8 @@
 use super::{ObservationFilter, ObservationIndex, ObservationRecord};
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch},
+    backend::Database,
+    batch::DatabaseBatch,
     codec::{RecordCursor, meta, observation::key},
     columns::Column,
 };
@@ -91,7 +92,7 @@ impl Postdated {
 /// Adds to `batch` the records of the postdated observations of a block with the Unix time `timestamp` in seconds.
 pub(super) fn put_postdated(
     database: &Database,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     number: u64,
     timestamp: u64,
     observations: &[ObservationRecord],

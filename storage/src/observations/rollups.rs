@@ -13,7 +13,8 @@
 use super::{aggregate::AGGREGATED_KINDS, dictionary::Dictionary, repeats::can_repeat, search::Search};
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch, ReadPattern},
+    backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::{
         RecordCursor,
         key::block_key,
@@ -219,7 +220,7 @@ impl RollupBuilder {
     /// Writes the rollups, in place of any that remain from before the span was pruned and backfilled.
     fn write(&self, database: &Database, span: BlockSpan) -> Result<(), StorageError> {
         let column = Column::ObservationRollups;
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         database.for_each(column, &span.prefix(), |key, _| batch.delete(column, key).map(|()| true))?;
         for (fleet, cells) in &self.fleets {
             let mut record = Vec::new();
@@ -261,22 +262,18 @@ pub(super) fn advance(database: &Database, indexed: Range<u64>) -> Result<(), St
     if next == start {
         return Ok(());
     }
-    let mut batch = database.batch();
+    let mut batch = DatabaseBatch::default();
     batch.put(Column::Meta, meta::ROLLED_UP, &block_key(next))?;
     database.write(batch, false)
 }
 
 /// Adds to `batch` the deletion of the rollups whose spans end in a range of blocks.
-pub(super) fn delete(
-    database: &Database,
-    batch: &mut DatabaseBatch<'_>,
-    blocks: Range<u64>,
-) -> Result<(), StorageError> {
+pub(super) fn delete(database: &Database, batch: &mut DatabaseBatch, blocks: Range<u64>) -> Result<(), StorageError> {
     for_each_in(database, Column::ObservationRollups, blocks, |key, _| batch.delete(Column::ObservationRollups, key))
 }
 
 /// Adds to `batch` the deletion of the rollups that include the blocks from `next` on.
-pub(super) fn unwind(database: &Database, batch: &mut DatabaseBatch<'_>, next: u64) -> Result<(), StorageError> {
+pub(super) fn unwind(database: &Database, batch: &mut DatabaseBatch, next: u64) -> Result<(), StorageError> {
     let rolled_up = next_block(database)?.min(BlockSpan::shortest(next).first);
     batch.put(Column::Meta, meta::ROLLED_UP, &block_key(rolled_up))?;
     delete(database, batch, next..u64::MAX)

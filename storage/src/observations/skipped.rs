@@ -1,7 +1,8 @@
 //! Records the blocks in which the index skipped logs or calls of a source, so that queries can report the gap.
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch, ReadPattern},
+    backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::{meta, observation::SKIPPED},
     columns::Column,
 };
@@ -33,7 +34,7 @@ impl<'a> SkippedItems<'a> {
 
     /// Implements [`crate::Storage::put_skipped`].
     pub(crate) fn put(&self, block: u64, timestamp: u64, sources: BTreeSet<B256>) -> Result<(), StorageError> {
-        let mut batch = self.database.batch();
+        let mut batch = DatabaseBatch::default();
         let mut record = timestamp.to_be_bytes().to_vec();
         for source in sources {
             batch.put(Column::ObservationNames, &skipped_key(Some(source), block), &timestamp.to_be_bytes())?;
@@ -87,11 +88,7 @@ impl<'a> SkippedItems<'a> {
 }
 
 /// Adds to `batch` the deletion of the records of a range of blocks.
-pub(super) fn delete(
-    database: &Database,
-    batch: &mut DatabaseBatch<'_>,
-    blocks: Range<u64>,
-) -> Result<(), StorageError> {
+pub(super) fn delete(database: &Database, batch: &mut DatabaseBatch, blocks: Range<u64>) -> Result<(), StorageError> {
     let [from, end] = [blocks.start, blocks.end].map(|block| skipped_key(None, block));
     let mut records = database.records(Column::ObservationNames, &from[..PREFIX_BYTES], ReadPattern::Scan)?;
     records.seek(&from);

@@ -9,7 +9,8 @@ use super::{
 };
 use crate::{
     StorageError,
-    backend::{Database, DatabaseBatch, ReadPattern},
+    backend::{Database, ReadPattern},
+    batch::DatabaseBatch,
     codec::{
         RecordCursor,
         key::block_key,
@@ -64,7 +65,7 @@ impl<'a> IndexUpdater<'a> {
         database.check_writable("clear the observation index")?;
 
         // Delete the markers first, so that the remaining steps can be interrupted safely.
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.delete(Column::Meta, meta::OBSERVED)?;
         batch.delete(Column::Meta, meta::FIRST_OBSERVED)?;
         batch.delete(Column::Meta, meta::ROLLED_UP)?;
@@ -96,14 +97,14 @@ impl<'a> IndexUpdater<'a> {
 
     /// Implements [`crate::Storage::put_bindings`].
     pub(crate) fn put_bindings(&self, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
-        let mut batch = self.store.database.batch();
+        let mut batch = DatabaseBatch::default();
         put_bindings(&mut batch, block, bindings)?;
         self.store.database.write(batch, false)
     }
 
     /// Implements [`crate::Storage::put_enrollments`].
     pub(crate) fn put_enrollments(&self, enrollments: &[Enrollment]) -> Result<(), StorageError> {
-        let mut batch = self.store.database.batch();
+        let mut batch = DatabaseBatch::default();
         for Enrollment { instance, fleet } in enrollments {
             batch.put(Column::ObservationNames, &fleet_key(instance), fleet.as_slice())?;
         }
@@ -116,7 +117,7 @@ impl<'a> IndexUpdater<'a> {
         let _writer = store.observations.writer.lock();
         let first = first.max(1);
         check_next(store, first, 0)?;
-        let mut batch = store.database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.put(Column::Meta, meta::OBSERVED, &block_key(first))?;
         batch.put(Column::Meta, meta::FIRST_OBSERVED, &block_key(first))?;
         put_marked(&mut batch, 0, first)?;
@@ -138,7 +139,7 @@ impl<'a> IndexUpdater<'a> {
 
         // If anything fails, the caches are dropped, because they are ahead of the database.
         let mut writer = mem::take(&mut *guard);
-        let mut batch = store.database.batch();
+        let mut batch = DatabaseBatch::default();
         self.put_block(&mut writer, &mut batch, number, block)?;
         prune(store, &mut writer, &mut batch, PRUNED_PER_BLOCK)?;
         let next = number.saturating_add(1);
@@ -168,7 +169,7 @@ impl<'a> IndexUpdater<'a> {
             // Pruning may have deleted directory entries of these blocks that the caches still remember.
             writer = IndexWriter::default();
         }
-        let mut batch = store.database.batch();
+        let mut batch = DatabaseBatch::default();
         // The block is still there if it was indexed once and pruning has not reached it.
         if store.database.get(Column::ObservationBlocks, &key(&[number]))?.is_none() {
             self.put_block(&mut writer, &mut batch, number, block)?;
@@ -194,7 +195,7 @@ impl<'a> IndexUpdater<'a> {
     fn put_block(
         &self,
         writer: &mut IndexWriter,
-        batch: &mut DatabaseBatch<'_>,
+        batch: &mut DatabaseBatch,
         number: u64,
         block: &BlockObservations,
     ) -> Result<(), StorageError> {
@@ -222,7 +223,7 @@ fn check_next(store: &Store, number: u64, expected: u64) -> Result<(), StorageEr
 }
 
 /// Records the backfilled blocks that have been indexed so far.
-fn set_backfilled(store: &Store, batch: &mut DatabaseBatch<'_>, blocks: Range<u64>) -> Result<(), StorageError> {
+fn set_backfilled(store: &Store, batch: &mut DatabaseBatch, blocks: Range<u64>) -> Result<(), StorageError> {
     for (marker, block) in [(meta::OBSERVED_BACKFILL_START, blocks.start), (meta::OBSERVED_BACKFILL_END, blocks.end)] {
         batch.set(Column::Meta, marker, (!blocks.is_empty()).then_some(&block_key(block)))?;
     }
@@ -230,7 +231,7 @@ fn set_backfilled(store: &Store, batch: &mut DatabaseBatch<'_>, blocks: Range<u6
     Ok(())
 }
 
-fn put_bindings(batch: &mut DatabaseBatch<'_>, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
+fn put_bindings(batch: &mut DatabaseBatch, block: u64, bindings: &[BindingChange]) -> Result<(), StorageError> {
     for change in bindings {
         let key = binding_key(&change.contract, &change.key, block, change.log);
         batch.put(Column::Bindings, &key, change.mapping_id.as_slice())?;
@@ -248,7 +249,7 @@ fn delete_batch(
     from: &[u8],
     kept: Option<u8>,
 ) -> Result<Option<Vec<u8>>, StorageError> {
-    let mut batch = database.batch();
+    let mut batch = DatabaseBatch::default();
     let mut count = 0usize;
     let mut records = database.records(column, &[], ReadPattern::Scan)?;
     records.seek(from);
@@ -270,7 +271,7 @@ fn delete_batch(
 fn prune(
     store: &Store,
     writer: &mut IndexWriter,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     blocks_max: usize,
 ) -> Result<bool, StorageError> {
     let state = &store.observations;
@@ -297,7 +298,7 @@ fn prune(
 /// at which to resume.
 fn delete_blocks(
     database: &Database,
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     blocks: Range<u64>,
     blocks_max: usize,
 ) -> Result<u64, StorageError> {
@@ -322,7 +323,7 @@ fn delete_blocks(
 pub(crate) fn prune_all(store: &Store) -> Result<(), StorageError> {
     let mut writer = store.observations.writer.lock();
     loop {
-        let mut batch = store.database.batch();
+        let mut batch = DatabaseBatch::default();
         let done = prune(store, &mut writer, &mut batch, PRUNED_PER_BATCH)?;
         store.database.write(batch, done)?;
         if done {
@@ -337,7 +338,7 @@ pub(crate) fn unwind(store: &Store, number: u64) -> Result<(), StorageError> {
     let database = &store.database;
     let state = &store.observations;
     let next = number.saturating_add(1);
-    let mut batch = database.batch();
+    let mut batch = DatabaseBatch::default();
     // Bindings can be ahead of the observations.
     database.for_each(Column::Bindings, &[], |key, _| {
         if binding_block(key)? >= next {

@@ -15,7 +15,8 @@
 use super::{ReferencedContent, StatePart, part::position};
 use crate::{
     ExecutedBlock, MemoryDisk, RulesStamp, StorageError, StorageOptions,
-    backend::{Database, DatabaseBatch},
+    backend::Database,
+    batch::DatabaseBatch,
     codec::{
         FORMAT,
         account::{decode_account, decode_slot},
@@ -154,7 +155,7 @@ impl Restore {
     }
 
     fn start(database: Database, block_hash: B256, state_root: B256) -> Result<Self, StorageError> {
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.put(Column::Meta, meta::FORMAT, &FORMAT.oldest.to_be_bytes())?;
         batch.put(Column::Meta, meta::RESTORE, block_hash.as_slice())?;
         if state_root != EMPTY_ROOT_HASH {
@@ -175,7 +176,7 @@ impl Restore {
         let verified = check_part(missing.root, &part.path, &part.proof, &part.leaves()?)?;
 
         let owner = part.owner.as_ref();
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.delete(Column::Meta, &missing_key(owner, &missing.position))?;
         database.for_each(Column::Meta, &missing_key(owner, &verified.path), |key, _| {
             batch.delete(Column::Meta, key)?;
@@ -247,7 +248,7 @@ impl Restore {
     /// # Errors
     /// Returns a fatal error if the write fails.
     pub fn mark_piece(&self, hash: &B256) -> Result<(), StorageError> {
-        let mut batch = self.database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.put(Column::Meta, &[meta::PIECE, hash.as_slice()].concat(), &[])?;
         self.database.write(batch, false)
     }
@@ -282,7 +283,7 @@ impl Restore {
                 reason: format!("code {hash} is a duplicate or belongs to no account"),
             });
         }
-        let mut batch = self.database.batch();
+        let mut batch = DatabaseBatch::default();
         for (hash, code) in hashes.iter().zip(codes) {
             awaited.remove(hash);
             batch.put(Column::Code, hash.as_slice(), code)?;
@@ -296,7 +297,7 @@ impl Restore {
     /// Returns [`StorageError::InvalidSnapshot`] without writing anything if a slot does not hold the blob's hash.
     /// Other errors are fatal.
     pub fn put_content(&self, contents: &[ReferencedContent]) -> Result<bool, StorageError> {
-        let mut batch = self.database.batch();
+        let mut batch = DatabaseBatch::default();
         let mut was_missing = false;
         for ReferencedContent { bytes, slots } in contents {
             let hash = keccak256(bytes);
@@ -324,7 +325,7 @@ impl Restore {
     /// # Errors
     /// Returns a fatal error if the write fails.
     pub fn abandon(self) -> Result<(), StorageError> {
-        let mut batch = self.database.batch();
+        let mut batch = DatabaseBatch::default();
         batch.delete(Column::Meta, meta::RESTORE)?;
         self.database.write(batch, true)
     }
@@ -344,7 +345,7 @@ impl Restore {
         let total_difficulty = &head.block.total_difficulty;
         let changed = head.changes.iter().map(|change| &change.header).filter(|header| header.number != number);
         for header in head.ancestors.iter().chain(changed) {
-            let mut batch = database.batch();
+            let mut batch = DatabaseBatch::default();
             let key = block_key(header.number);
             let hash = header.hash_slow();
             batch.put(Column::Headers, &key, &encode_header(&hash, total_difficulty, header))?;
@@ -352,13 +353,13 @@ impl Restore {
             database.write(batch, false)?;
         }
         for change in &head.changes {
-            let mut batch = database.batch();
+            let mut batch = DatabaseBatch::default();
             put_seal(&mut batch, change.header.number, Some(&change.certificate), Some(&change.next_validators))?;
             database.write(batch, false)?;
         }
 
         // One synced batch sets the markers and removes the records of the restore, which completes the directory.
-        let mut batch = database.batch();
+        let mut batch = DatabaseBatch::default();
         let first = genesis::block(spec);
         put_block(&mut batch, &first)?;
         put_block(&mut batch, &head.block)?;
@@ -431,7 +432,7 @@ struct MissingSubtrie {
 }
 
 fn put_missing(
-    batch: &mut DatabaseBatch<'_>,
+    batch: &mut DatabaseBatch,
     owner: Option<&Address>,
     position: &Nibbles,
     root: &B256,
