@@ -23,14 +23,17 @@ impl Observed {
 
     /// Appends the value of an observation that has the log's subject and time.
     pub fn push(&mut self, observation: Observation) {
-        let Observation { property, kind, mut number, exponent, data, unit, .. } = observation;
-        if has_data(kind) {
-            number = I256::try_from(self.data.len()).unwrap_or_default();
-            self.data.push(data);
+        let Observation { property, kind, number, exponent, data, unit, .. } = observation;
+        self.push_value(Value { property, kind, number, exponent, unit: Value::unit_word(&unit) }, || data);
+    }
+
+    /// Appends a value, with its `data` if it is of a kind that has any.
+    pub fn push_value(&mut self, mut value: Value, data: impl FnOnce() -> Bytes) {
+        if has_data(value.kind) {
+            value.number = I256::try_from(self.data.len()).unwrap_or_default();
+            self.data.push(data());
         }
-        let mut word = B256::ZERO;
-        word.iter_mut().zip(unit.bytes()).for_each(|(target, byte)| *target = byte);
-        self.values.push(Value { property, kind, number, exponent, unit: word });
+        self.values.push(value);
     }
 
     fn observation(&self, value: &Value) -> Observation {
@@ -52,6 +55,15 @@ impl Observed {
             timeMs: self.timeMs,
             timeSource: self.timeSource,
         }
+    }
+}
+
+impl Value {
+    /// Returns a unit's code as a log holds it.
+    pub fn unit_word(unit: &str) -> B256 {
+        let mut word = B256::ZERO;
+        word.iter_mut().zip(unit.bytes()).for_each(|(target, byte)| *target = byte);
+        word
     }
 }
 

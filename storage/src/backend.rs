@@ -15,6 +15,9 @@ use parking_lot::Mutex;
 use rocksdb::{DB, ReadOptions, WaitForCompactOptions, WriteBatch, WriteOptions};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// The most bytes that a batch of RocksDB needs for its header, and for a write apart from the key and the value.
+const FRAMING_BYTES: usize = 12;
+
 /// An open database.
 pub(crate) struct Database {
     engine: Engine,
@@ -244,7 +247,8 @@ impl Database {
 }
 
 fn rocks_batch(rocks: &DB, batch: &DatabaseBatch) -> Result<WriteBatch, StorageError> {
-    let mut converted = WriteBatch::default();
+    let framing = batch.len().saturating_add(1).saturating_mul(FRAMING_BYTES);
+    let mut converted = WriteBatch::with_capacity_bytes(batch.size_bytes().saturating_add(framing));
     for column in Column::ALL.into_iter().filter(|column| batch.writes(*column).len() > 0) {
         let family = handle(rocks, column)?;
         for (key, value) in batch.writes(column) {

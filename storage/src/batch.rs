@@ -34,12 +34,16 @@ struct Span {
 }
 
 impl Span {
-    fn append(buffer: &mut Vec<u8>, bytes: &[u8]) -> Result<Self, StorageError> {
+    /// Returns the span of the bytes that `encode` appends to `buffer`.
+    fn append(
+        buffer: &mut Vec<u8>,
+        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), StorageError>,
+    ) -> Result<Self, StorageError> {
         let offset = |length: usize| {
             u32::try_from(length).map_err(|_| StorageError::Stopped { reason: "a write exceeds 4 GiB".into() })
         };
         let start = offset(buffer.len())?;
-        buffer.extend_from_slice(bytes);
+        encode(buffer)?;
         Ok(Self { start, end: offset(buffer.len())? })
     }
 
@@ -48,13 +52,31 @@ impl Span {
     }
 }
 
+fn copy(bytes: &[u8]) -> impl FnOnce(&mut Vec<u8>) -> Result<(), StorageError> {
+    |buffer| {
+        buffer.extend_from_slice(bytes);
+        Ok(())
+    }
+}
+
 impl DatabaseBatch {
     pub(crate) fn put(&mut self, column: Column, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        self.set(column, key, Some(value))
+        self.put_with(column, key, copy(value))
+    }
+
+    /// Puts the bytes that `encode` appends to a buffer, whose other bytes it must not change.
+    pub(crate) fn put_with(
+        &mut self,
+        column: Column,
+        key: &[u8],
+        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let value = Span::append(&mut self.columns[column as usize].values, encode)?;
+        self.push(column, key, Some(value))
     }
 
     pub(crate) fn delete(&mut self, column: Column, key: &[u8]) -> Result<(), StorageError> {
-        self.set::<[u8]>(column, key, None)
+        self.push(column, key, None)
     }
 
     /// Puts `value`, or deletes the key if it is `None`.
@@ -64,9 +86,15 @@ impl DatabaseBatch {
         key: &[u8],
         value: Option<&T>,
     ) -> Result<(), StorageError> {
-        let ColumnWrites { keys, values, writes } = &mut self.columns[column as usize];
-        let value = value.map(|value| Span::append(values, value.as_ref())).transpose()?;
-        writes.push(Write { key: Span::append(keys, key)?, value });
+        match value {
+            Some(value) => self.put(column, key, value.as_ref()),
+            None => self.delete(column, key),
+        }
+    }
+
+    fn push(&mut self, column: Column, key: &[u8], value: Option<Span>) -> Result<(), StorageError> {
+        let ColumnWrites { keys, writes, .. } = &mut self.columns[column as usize];
+        writes.push(Write { key: Span::append(keys, copy(key))?, value });
         self.is_merged = false;
         Ok(())
     }

@@ -76,7 +76,7 @@ fn missing(column: Column, number: u64) -> StorageError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{StorageOptions, codec::chunk::ChunkWriter, columns};
+    use crate::{StorageOptions, codec::chunk::encode_chunk, columns};
 
     #[test]
     fn reading_a_whole_block_leaves_it_out_of_the_cache() {
@@ -86,10 +86,11 @@ mod tests {
         let column = Column::Transactions;
         let options = columns::database_options(&StorageOptions::default());
         let rocks =
-            rocksdb::DB::open_cf_with_opts(&options, &directory, [(column.name(), column.options(&cache))]).unwrap();
-        let mut chunk = ChunkWriter::default();
-        chunk.add(|entry| entry.resize(BYTES, 7)).unwrap();
-        rocks.put_cf(&rocks.cf_handle(column.name()).unwrap(), chunk_key(1, 0), chunk.finish(&[])).unwrap();
+            rocksdb::DB::open_cf_with_opts(&options, &directory, [(column.name(), column.options(&cache).unwrap())])
+                .unwrap();
+        let mut chunk = Vec::new();
+        encode_chunk([vec![7; BYTES]].into_iter(), |entry, out| out.extend(entry), &mut chunk).unwrap();
+        rocks.put_cf(&rocks.cf_handle(column.name()).unwrap(), chunk_key(1, 0), chunk).unwrap();
         rocks.flush_cf(&rocks.cf_handle(column.name()).unwrap()).unwrap();
         let database = Database::new(rocks, false);
 

@@ -1,5 +1,5 @@
 //! The database columns (RocksDB column families) and their RocksDB options.
-use crate::StorageOptions;
+use crate::{StorageError, StorageOptions};
 use rocksdb::{BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, DBRecoveryMode, LogLevel, Options};
 
 /// The maximum total size of all memtables. It also bounds the memory of an idle node.
@@ -43,6 +43,14 @@ const SMALL_RECORDS_BLOCK_BYTES: usize = 16 << 10;
 const SMALL_RECORDS_RESTART_INTERVAL: i32 = 64;
 /// The bloom filter size, which trades memory against wasted reads for absent keys.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
+
+/// The level of zstd. RocksDB's default of 3 is slower, and finds little more in hashes and padded words.
+const ZSTD_LEVEL: i32 = 1;
+/// RocksDB's default for a setting that only zlib reads.
+const WINDOW_BITS_DEFAULT: i32 = -14;
+/// The option with which a memtable seeks the place of a key from that of the previous key, which suits sorted batches.
+/// The `rocksdb` crate has no setter for it.
+const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=capped:0";
 
 /// The estimated entry size that makes the cache adapt to the actual block sizes.
 const BLOCK_CHARGE_BYTES_UNKNOWN: usize = 0;
@@ -231,12 +239,12 @@ impl Column {
         )
     }
 
-    pub(crate) fn options(self, cache: &Cache) -> Options {
+    pub(crate) fn options(self, cache: &Cache) -> Result<Options, StorageError> {
         self.options_from(BlockBasedOptions::default(), cache)
     }
 
     /// Returns the column's options, with `blocks` as the basis of those for its files.
-    pub(crate) fn options_from(self, mut blocks: BlockBasedOptions, cache: &Cache) -> Options {
+    pub(crate) fn options_from(self, mut blocks: BlockBasedOptions, cache: &Cache) -> Result<Options, StorageError> {
         blocks.set_block_cache(cache);
         // Charge indexes and filters to the cache, or memory would grow with the data. They are partitioned because
         // those of a large file take megabytes. Unpartitioned, they would be reread in full after each eviction, or
@@ -255,15 +263,17 @@ impl Column {
         if self.has_bloom() {
             blocks.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
         }
-        let mut options = Options::default();
+        let mut options =
+            Options::default().get_options_from_string(INSERT_HINT).map_err(StorageError::database("open"))?;
         options.set_block_based_table_factory(&blocks);
         options.set_compression_type(self.compression());
+        options.set_compression_options(WINDOW_BITS_DEFAULT, ZSTD_LEVEL, 0, 0);
         options.set_write_buffer_size(if self.is_hot() { WRITE_BUFFER_HOT_BYTES } else { WRITE_BUFFER_COLD_BYTES });
         options.set_arena_block_size(MEMTABLE_ALLOCATION_BYTES);
         if self.is_hot() {
             options.set_level_zero_file_num_compaction_trigger(HOT_LEVEL_0_FILES);
         }
-        options
+        Ok(options)
     }
 }
 

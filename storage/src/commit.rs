@@ -9,7 +9,7 @@ use crate::{
     batch::DatabaseBatch,
     codec::{
         block::{encode_body, encode_header, encode_location},
-        chunk::{CHUNK_ENTRIES, ChunkWriter, encode_receipt, encode_transaction},
+        chunk::{CHUNK_ENTRIES, encode_chunk, encode_receipt, encode_transaction},
         key::{block_key, chunk_key},
         meta,
     },
@@ -22,8 +22,12 @@ use crate::{
     writer::BlockPace,
 };
 use alloy_primitives::{B256, Bytes};
+use alloy_rlp::Encodable;
 use crossbeam_channel::TrySendError;
 use std::sync::Arc;
+
+/// The most bytes that a receipt adds to its chunk, apart from its logs.
+const RECEIPT_BYTES: usize = 64;
 
 /// Writes blocks and their certificates in one batch. Every block but the first must already have passed
 /// [`check_block`] against its parent.
@@ -160,11 +164,10 @@ fn put_transactions(batch: &mut DatabaseBatch, block: &RecoveredBlock) -> Result
     let transactions = &block.block.body.transactions;
     let chunks = transactions.chunks(CHUNK_ENTRIES as usize).zip(block.senders.chunks(CHUNK_ENTRIES as usize));
     for (chunk, (transactions, senders)) in (0u32..).zip(chunks) {
-        let mut writer = ChunkWriter::default();
-        for (transaction, sender) in transactions.iter().zip(senders) {
-            writer.add(|out| encode_transaction(sender, transaction, out))?;
-        }
-        batch.put(Column::Transactions, &chunk_key(block.number(), chunk), &writer.finish(&[]))?;
+        batch.put_with(Column::Transactions, &chunk_key(block.number(), chunk), |out| {
+            let entries = senders.iter().zip(transactions);
+            encode_chunk(entries, |(sender, transaction), out| encode_transaction(sender, transaction, out), out)
+        })?;
     }
     Ok(())
 }
@@ -173,16 +176,16 @@ fn put_receipts(batch: &mut DatabaseBatch, executed: &ExecutedBlock) -> Result<(
     let mut gas = 0u64;
     let mut logs = 0u64;
     for (chunk, receipts) in (0u32..).zip(executed.receipts.chunks(CHUNK_ENTRIES as usize)) {
-        let mut writer = ChunkWriter::default();
-        let mut prefix = [0; 16];
-        prefix[..8].copy_from_slice(&gas.to_be_bytes());
-        prefix[8..].copy_from_slice(&logs.to_be_bytes());
+        batch.put_with(Column::Receipts, &chunk_key(executed.block.number(), chunk), |out| {
+            // The logs of a fleet take megabytes, which a growing buffer would copy several times.
+            out.reserve(receipts.iter().map(|receipt| receipt.logs.length().saturating_add(RECEIPT_BYTES)).sum());
+            out.extend_from_slice([gas, logs].map(u64::to_be_bytes).as_flattened());
+            encode_chunk(receipts.iter(), encode_receipt, out)
+        })?;
         for receipt in receipts {
-            writer.add(|out| encode_receipt(receipt, out))?;
             gas = receipt.cumulative_gas_used;
             logs = logs.saturating_add(receipt.logs.len() as u64);
         }
-        batch.put(Column::Receipts, &chunk_key(executed.block.number(), chunk), &writer.finish(&prefix))?;
     }
     Ok(())
 }

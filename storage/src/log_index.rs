@@ -24,18 +24,25 @@ pub(crate) const LOOKUPS_MAX: usize = 1 << 18;
 
 /// Returns the index keys for a block's receipts.
 pub(crate) fn keys(receipts: &[Receipt]) -> BTreeSet<LogKey> {
-    let mut keys = BTreeSet::new();
+    let mut keys = Vec::new();
+    // The logs of a batch repeat their address and most topics.
+    let mut previous = [None; TOPICS_MAX + 2];
     for log in receipts.iter().flat_map(|receipt| &receipt.logs) {
-        keys.insert(LogKey::Any);
-        keys.insert(LogKey::Address(log.address));
         let topics = log.data.topics();
         let is_pair = topics.get(1) == topics.get(2);
-        for (position, topic) in (0u8..).zip(topics.iter().take(TOPICS_MAX)) {
-            let in_pair = is_pair && PAIR.contains(&position);
-            keys.insert(if in_pair { LogKey::TopicPair(*topic) } else { LogKey::Topic(position, *topic) });
+        let of_topics = (0u8..).zip(topics).filter(|(position, _)| !is_pair || *position != PAIR[1]);
+        let of_topics = of_topics.map(|(position, topic)| match is_pair && position == PAIR[0] {
+            true => LogKey::TopicPair(*topic),
+            false => LogKey::Topic(position, *topic),
+        });
+        let of_log = [LogKey::Any, LogKey::Address(log.address)].into_iter().chain(of_topics);
+        for (key, previous) in of_log.zip(&mut previous) {
+            if previous.replace(key) != Some(key) {
+                keys.push(key);
+            }
         }
     }
-    keys
+    BTreeSet::from_iter(keys)
 }
 
 /// The range and limits of a search in the log index.

@@ -303,8 +303,8 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
     let stored =
         list().or_else(|error| if error.kind() == ErrorKind::Corruption && repair() { list() } else { Err(error) });
     let stored = stored.map_err(|error| open_error(error, dir))?;
-    let mut columns: Vec<_> =
-        Column::ALL.iter().map(|column| ColumnFamilyDescriptor::new(column.name(), column.options(&cache))).collect();
+    let describe = |column: Column| Ok(ColumnFamilyDescriptor::new(column.name(), column.options(&cache)?));
+    let mut columns = Column::ALL.into_iter().map(describe).collect::<Result<Vec<_>, StorageError>>()?;
     columns.extend(unknown_columns(stored));
 
     let opened = match options.read_only {

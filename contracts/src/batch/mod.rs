@@ -231,6 +231,26 @@ impl Batch {
         let entries = input.count()?.min(limits.batch_messages_max);
         Ok(Expansion { entries, prefix_bytes: longest.min(limits.thing_id_bytes_max) })
     }
+
+    /// Returns the outline of each entry, without copying the entries or checking that the encoding is canonical.
+    ///
+    /// # Errors
+    /// Returns an error if the encoding is too malformed to be read.
+    pub fn outline(encoded: &[u8]) -> Result<Vec<EntryOutline>, BatchFault> {
+        let limits = &Rules::LATEST.limits;
+        let mut input = Reader(encoded);
+        let Header { is_signed, groups, .. } = input.header(limits)?;
+        input.list(limits.batch_messages_max, BatchFault::EntryCount, |input| input.outline(&groups, is_signed))
+    }
+}
+
+/// What a node needs of an [`Entry`] to schedule and index it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EntryOutline {
+    /// The fleet of a [`Device::Instance`], or else the thing.
+    pub source: B256,
+    /// See [`Entry::delay_seconds`].
+    pub delay_seconds: u32,
 }
 
 /// The work of decoding a batch that the length of its encoding does not show.
@@ -266,6 +286,14 @@ struct Header<'a> {
     stream: Stream,
     parent: B256,
     groups: Vec<Group<'a>>,
+}
+
+/// The part of an encoded entry that precedes its device.
+struct EntryHead<'a> {
+    group: &'a Group<'a>,
+    flags: u8,
+    time_ms: u64,
+    delay_seconds: u32,
 }
 
 /// Returns the groups, and the index of each entry's group.
@@ -395,7 +423,11 @@ impl<'a> Reader<'a> {
         if !(1..=maximum).contains(&count) {
             return Err(fault);
         }
-        (0..count).map(|_| item(self)).collect()
+        let mut items = Vec::with_capacity(count);
+        for _ in 0..count {
+            items.push(item(self)?);
+        }
+        Ok(items)
     }
 
     fn header(&mut self, limits: &Limits) -> Result<Header<'a>, BatchFault> {
@@ -427,7 +459,7 @@ impl<'a> Reader<'a> {
         Ok(Group { fleet, mapping, base_ms, prefix })
     }
 
-    fn entry(&mut self, groups: &[Group<'_>], is_signed: bool, limits: &Limits) -> Result<Entry, BatchFault> {
+    fn head<'g>(&mut self, groups: &'g [Group<'g>], is_signed: bool) -> Result<EntryHead<'g>, BatchFault> {
         let group = groups.get(self.count()?).ok_or(BatchFault::Malformed)?;
         let flags = self.byte()?;
         if is_signed && flags != 0 {
@@ -436,6 +468,30 @@ impl<'a> Reader<'a> {
         let time_ms = group.base_ms.checked_add(self.number()?).ok_or(BatchFault::Malformed)?;
         let delay_seconds = if flags & DELAYED == 0 { 0 } else { self.number()? };
         let delay_seconds = delay_seconds.try_into().map_err(|_| BatchFault::Malformed)?;
+        Ok(EntryHead { group, flags, time_ms, delay_seconds })
+    }
+
+    fn outline(&mut self, groups: &[Group<'_>], is_signed: bool) -> Result<EntryOutline, BatchFault> {
+        let EntryHead { group, flags, delay_seconds, .. } = self.head(groups, is_signed)?;
+        let source = match group.fleet {
+            None => self.array()?.into(),
+            Some(fleet) => {
+                self.bytes()?;
+                let values = if flags & ENROLL == 0 { 0 } else { self.count()? };
+                (0..values).try_for_each(|_| self.bytes().map(drop))?;
+                fleet
+            }
+        };
+        self.bytes()?;
+        if is_signed {
+            self.number()?;
+            self.bytes()?;
+        }
+        Ok(EntryOutline { source, delay_seconds })
+    }
+
+    fn entry(&mut self, groups: &[Group<'_>], is_signed: bool, limits: &Limits) -> Result<Entry, BatchFault> {
+        let EntryHead { group, flags, time_ms, delay_seconds } = self.head(groups, is_signed)?;
         let device = match group.fleet {
             None => Device::Thing(self.array()?.into()),
             Some(fleet) => {

@@ -131,3 +131,21 @@ fn signed_batch_has_no_gateways_and_no_flags() {
     mixed.entries.push(first);
     assert_eq!(Batch::decode(&mixed.encode()), Err(BatchFault::NotCanonical));
 }
+
+#[test]
+fn outline_has_the_source_and_the_delay_of_each_entry() {
+    let mut unsigned = sample();
+    unsigned.entries.push(Entry { delay_seconds: 301, ..entry(instance("urn:x:9", &["9", "b"]), 7, b"late") });
+    let signed = Some(Signed { sequence: 300, signature: Bytes::from_static(&[7; 64]) });
+    let sign = |device| Entry { signed: signed.clone(), ..entry(device, 7, b"signed") };
+    let signed = Batch::of_signed(vec![sign(instance("urn:x:1", &[])), sign(Device::Thing(B256::repeat_byte(9)))]);
+    for batch in [unsigned, signed] {
+        let expected = batch.entries.iter().map(|entry| {
+            let (Device::Thing(source) | Device::Instance { fleet: source, .. }) = entry.device;
+            EntryOutline { source, delay_seconds: entry.delay_seconds }
+        });
+        let encoded = batch.encode();
+        assert_eq!(Batch::outline(&encoded).unwrap(), Vec::from_iter(expected));
+        assert_eq!(Batch::outline(&encoded[..encoded.len() - 1]), Err(BatchFault::Malformed));
+    }
+}

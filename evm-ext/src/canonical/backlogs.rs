@@ -23,7 +23,7 @@ pub fn mark_backlogs(transactions: &[Transaction], records: &mut [ObservationRec
     };
     for records in records.chunk_by_mut(|one, other| one.transaction == other.transaction) {
         let first = records.iter().find(|record| is_dated_by_arrival(record));
-        let Some(batch) = first.and_then(|first| batch_of(transactions.get(first.transaction as usize)?)) else {
+        let Some(batch) = first.and_then(|first| backlog_of(transactions.get(first.transaction as usize)?)) else {
             continue;
         };
         let late = batch.entries.iter().filter(|entry| entry.delay_seconds >= BACKLOG_SECONDS_MIN);
@@ -36,7 +36,10 @@ pub fn mark_backlogs(transactions: &[Transaction], records: &mut [ObservationRec
     }
 }
 
-fn batch_of(transaction: &Transaction) -> Option<Batch> {
+/// Returns the batch of a transaction, if it has a late entry.
+fn backlog_of(transaction: &Transaction) -> Option<Batch> {
     let input = (transaction.to() == Some(THINGS_ADDRESS)).then(|| transaction.input())?;
-    Batch::decode(&ingestCall::abi_decode(input).ok()?.batch).ok()
+    let encoded = ingestCall::abi_decode(input).ok()?.batch;
+    let has_late = Batch::outline(&encoded).ok()?.iter().any(|entry| entry.delay_seconds >= BACKLOG_SECONDS_MIN);
+    has_late.then(|| Batch::decode(&encoded).ok())?
 }

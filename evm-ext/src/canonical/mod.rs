@@ -40,6 +40,10 @@ use pervade_storage::{
 };
 use std::collections::BTreeMap;
 
+/// The size of the data of an `Observed` log without values, and what each value adds at least.
+const OBSERVED_HEAD_BYTES: usize = 8 * 32;
+const OBSERVED_VALUE_BYTES: usize = 5 * 32;
+
 /// Provides the bindings and mappings that are needed to decode a block.
 pub trait CanonicalContext {
     /// Returns the ID of the mapping that was bound to a contract's event or function before the block. Zero and `None`
@@ -112,6 +116,9 @@ pub fn interpret_block(
         mappings: BlockMappings::new(),
         out: CanonicalBlock::default(),
     };
+    let logs = receipts.iter().flat_map(|receipt| &receipt.logs).filter(|log| log.address == SEMANTICS_ADDRESS);
+    let values = logs.map(|log| log.data.data.len().saturating_sub(OBSERVED_HEAD_BYTES) / OBSERVED_VALUE_BYTES);
+    decoder.out.records.observations.reserve(values.sum());
     let mut first_log = 0u32;
     let mut gas_before = 0u64;
     let transactions = block.block.body.transactions.iter().zip(&block.senders).zip(receipts).zip(0u32..);
@@ -208,24 +215,23 @@ impl BlockDecoder<'_> {
         receipt: &Receipt,
         position_in_block: TransactionPosition,
     ) -> Result<(), StorageError> {
-        // Collect the items first, because the budget depends on the transaction's logs. Each recorded observation
-        // remembers how many items precede it.
-        let mut items = Vec::new();
-        items.extend(self.call(transaction, sender)?);
-        let mut observed = Vec::new();
+        // Collect the items first, because the budget depends on the transaction's logs. Each remembers how many
+        // recorded observations precede it.
+        let start = self.out.records.observations.len();
+        let mut items = Vec::from_iter(self.call(transaction, sender)?.map(|item| (start, item)));
         for (log, position) in receipt.logs.iter().zip(position_in_block.first_log..) {
             if let Some(change) = binding_change(log, position) {
                 self.bound.insert((change.contract, change.key), change.mapping_id);
                 self.out.records.bindings.push(change);
             } else if let Some(event) = ISemantics::Observed::from_log(log) {
-                observed
-                    .extend(recorded(&event, position, position_in_block.index).map(|record| (items.len(), record)));
-            } else {
-                items.extend(self.event(log, position)?);
+                self.out.records.observations.extend(recorded(&event, position, position_in_block.index));
+            } else if let Some(item) = self.event(log, position)? {
+                items.push((self.out.records.observations.len(), item));
             }
         }
+        let Some(&(mut merged, _)) = items.first() else { return Ok(()) };
 
-        let logs = items.iter().map(|item| match item.payload {
+        let logs = items.iter().map(|(_, item)| match item.payload {
             ItemPayload::Log(log) => Some(log),
             ItemPayload::Input(_) => None,
         });
@@ -233,14 +239,13 @@ impl BlockDecoder<'_> {
         let mut budget = DecodeBudget::new(position_in_block.gas_used, logs);
 
         // Merge both kinds, so that the observations stay in the order of their logs.
-        let mut observed = observed.into_iter().peekable();
-        for (index, item) in items.iter().enumerate() {
-            while let Some((_, record)) = observed.next_if(|(before, _)| *before <= index) {
-                self.out.records.observations.push(record);
-            }
+        let mut observed = self.out.records.observations.split_off(merged).into_iter();
+        for (before, item) in &items {
+            self.out.records.observations.extend(observed.by_ref().take(before.saturating_sub(merged)));
+            merged = *before;
             self.item(item, position_in_block.index, &mut budget)?;
         }
-        self.out.records.observations.extend(observed.map(|(_, record)| record));
+        self.out.records.observations.extend(observed);
         Ok(())
     }
 

@@ -7,10 +7,7 @@ use alloy_consensus::Transaction;
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::{ChainSpec, Rules, params::THINGS_ADDRESS};
-use pervade_contracts::{
-    IFleetCommands, IPrivateStreams, IThings,
-    batch::{Batch, Device},
-};
+use pervade_contracts::{IFleetCommands, IPrivateStreams, IThings, batch::Batch};
 use pervade_precompiles::things::any_urgent;
 use pervade_storage::{StateReader, StorageError};
 use std::collections::BTreeSet;
@@ -88,11 +85,9 @@ fn things_call(transaction: &impl Transaction) -> Option<([u8; 4], &[u8])> {
 }
 
 fn batch_sources(arguments: &[u8]) -> Option<BTreeSet<B256>> {
-    let entries = Batch::decode(first_bytes(arguments)?).ok()?.entries;
-    let sources = entries.iter().map(|entry| match entry.device {
-        Device::Thing(source) | Device::Instance { fleet: source, .. } => source,
-    });
-    Some(sources.collect())
+    let mut entries = Batch::outline(first_bytes(arguments)?).ok()?;
+    entries.dedup();
+    Some(entries.iter().map(|entry| entry.source).collect())
 }
 
 /// Reads the things of signed messages in place. Decoding would copy a payload for each offset that points to it.

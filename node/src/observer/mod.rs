@@ -29,7 +29,9 @@ use pervade_evm_ext::{
     mapping, mapping_bytes, things,
 };
 use pervade_rpc::ObservedBlock;
-use pervade_storage::{BlockObservations, Enrollment, LogFilter, ObservationOrigin, Receipt, Storage, StorageError};
+use pervade_storage::{
+    BlockObservations, Enrollment, LogFilter, ObservationOrigin, ObservationRecord, Receipt, Storage, StorageError,
+};
 use schnellru::{ByLength, LruMap};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
@@ -172,8 +174,14 @@ impl Observer {
         }
         triggers::count_problems(&receipts);
         self.storage.put_enrollments(&enrollments_of(&receipts))?;
-        for record in canonical.records.observations.iter_mut().filter(|at| at.origin == ObservationOrigin::Observed) {
-            record.fleet = self.fleet_of(record.source, number)?;
+        let is_same_source = |one: &ObservationRecord, other: &ObservationRecord| {
+            (one.origin, one.source) == (other.origin, other.source)
+        };
+        for records in canonical.records.observations.chunk_by_mut(is_same_source) {
+            if records[0].origin == ObservationOrigin::Observed {
+                let fleet = self.fleet_of(records[0].source, number)?;
+                records.iter_mut().for_each(|record| record.fleet = fleet);
+            }
         }
         metrics::counter!("pervade_observations_total").increment(canonical.records.observations.len() as u64);
         metrics::counter!("pervade_observations_undecodable_total").increment(canonical.failures.len() as u64);

@@ -241,8 +241,8 @@ impl<'a> Frame<'a> {
 
     /// Emits an event from a precompile's account.
     pub fn emit<E: SolEvent>(&mut self, account: Address, event: &E) -> Result<(), PrecompileError> {
-        let data = event.encode_log_data();
-        self.host.log(account, data.topics().to_vec(), data.data)
+        let (topics, data) = event.encode_log_data().split();
+        self.host.log(account, topics, data)
     }
 
     /// Returns an account's balance in wei.

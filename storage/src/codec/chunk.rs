@@ -24,37 +24,26 @@ const STATUS_FAILURE: u8 = 0;
 const STATUS_SUCCESS: u8 = 1;
 const STATUS_ROOT: u8 = 2;
 
-/// A builder for one chunk.
-#[derive(Default)]
-pub(crate) struct ChunkWriter {
-    ends: Vec<u32>,
-    entries: Vec<u8>,
-}
-
-impl ChunkWriter {
-    /// Adds an entry consisting of the bytes that `encode` appends.
-    pub(crate) fn add(&mut self, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), StorageError> {
-        encode(&mut self.entries);
-        let end = u32::try_from(self.entries.len()).map_err(|_| StorageError::Corrupt {
+/// Appends a chunk of at most [`CHUNK_ENTRIES`] entries, each of which consists of the bytes that `encode` appends.
+pub(crate) fn encode_chunk<T>(
+    entries: impl ExactSizeIterator<Item = T>,
+    encode: impl Fn(T, &mut Vec<u8>),
+    out: &mut Vec<u8>,
+) -> Result<(), StorageError> {
+    out.push(entries.len() as u8);
+    let table = out.len();
+    let start = table.saturating_add(entries.len().saturating_mul(4));
+    out.resize(start, 0);
+    for (index, entry) in entries.enumerate() {
+        encode(entry, out);
+        let bytes = out.len().saturating_sub(start);
+        let end = u32::try_from(bytes).map_err(|_| StorageError::Corrupt {
             column: "transactions",
-            reason: format!("chunk too large: {} bytes in {} entries", self.entries.len(), self.ends.len()),
+            reason: format!("chunk too large: {bytes} bytes in {index} entries"),
         })?;
-        self.ends.push(end);
-        Ok(())
+        out[table..start].as_chunks_mut().0[index] = end.to_be_bytes();
     }
-
-    /// Returns `prefix` followed by the encoded chunk.
-    pub(crate) fn finish(&self, prefix: &[u8]) -> Vec<u8> {
-        let mut bytes =
-            Vec::with_capacity(size_of_val(&self.ends[..]).saturating_add(self.entries.len()).saturating_add(32));
-        bytes.extend_from_slice(prefix);
-        bytes.push(self.ends.len() as u8); // At most `CHUNK_ENTRIES`.
-        for end in &self.ends {
-            bytes.extend_from_slice(&end.to_be_bytes());
-        }
-        bytes.extend_from_slice(&self.entries);
-        bytes
-    }
+    Ok(())
 }
 
 /// Random access to the entries of a chunk.
@@ -186,12 +175,8 @@ mod tests {
         let root = B256::repeat_byte(9);
         let second =
             Receipt { tx_type: TxType::Legacy, status: root.into(), cumulative_gas_used: 42_000, logs: vec![] };
-        let mut writer = ChunkWriter::default();
-        writer.add(|out| encode_receipt(&first, out)).unwrap();
-        writer.add(|out| encode_receipt(&second, out)).unwrap();
-        let mut prefix = 5u64.to_be_bytes().to_vec();
-        prefix.extend(6u64.to_be_bytes());
-        let bytes = writer.finish(&prefix);
+        let mut bytes = [5u64, 6].map(u64::to_be_bytes).concat();
+        encode_chunk([&first, &second].into_iter(), encode_receipt, &mut bytes).unwrap();
         let address = "01".repeat(20);
         let topic = "02".repeat(32);
         let golden = [
@@ -221,9 +206,8 @@ mod tests {
         let signature = Signature::new(U256::from(1), U256::from(2), true);
         let transaction = Transaction::Legacy(Signed::new_unhashed(TxLegacy::default(), signature));
         let sender = Address::repeat_byte(7);
-        let mut writer = ChunkWriter::default();
-        writer.add(|out| encode_transaction(&sender, &transaction, out)).unwrap();
-        let bytes = writer.finish(&[]);
+        let mut bytes = Vec::new();
+        encode_chunk([&transaction].into_iter(), |it, out| encode_transaction(&sender, it, out), &mut bytes).unwrap();
         assert_eq!(hex::encode(&bytes), format!("010000001e{}c98080808080801c0102", "07".repeat(20)));
         let reader = ChunkReader::transactions(&bytes).unwrap();
         assert_eq!(decode_transaction(reader.entry(0).unwrap()).unwrap(), (transaction, sender));

@@ -34,8 +34,8 @@ use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use pervade_chainspec::params::PRECOMPILE_ADDRESSES;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A slot value with this many leading zero bits cannot be a reference, because no such hash has a known preimage.
-const LEADING_ZEROS_MAX: usize = 128;
+/// A slot value with this many zero bits at either end cannot be a reference, because no such hash has a known preimage.
+const PADDING_BITS_MIN: usize = 96;
 /// The value of a reference record. It is not empty because the history uses an empty value for an absent record.
 pub(crate) const REFERENCE: &[u8] = &[1];
 
@@ -77,7 +77,8 @@ impl ContentDiff {
                     diff.refs.push((created_ref, true));
                 }
                 let removed_ref = reference_to(before);
-                if before.leading_zeros() < LEADING_ZEROS_MAX && view.references_content(&removed_ref)? {
+                let is_padded = before.leading_zeros().max(before.trailing_zeros()) >= PADDING_BITS_MIN;
+                if !is_padded && view.references_content(&removed_ref)? {
                     diff.refs.push((removed_ref, false));
                 }
             }

@@ -23,8 +23,9 @@ pub(super) fn reopen(database: &Database) -> Result<Option<Database>, StorageErr
     let columns = Column::ALL.into_iter().map(|column| {
         let mut blocks = BlockBasedOptions::default();
         blocks.set_partition_pinning_tier(BlockBasedTablePinningTier::All);
-        ColumnFamilyDescriptor::new(column.name(), column.options_from(blocks, &cache))
+        Ok(ColumnFamilyDescriptor::new(column.name(), column.options_from(blocks, &cache)?))
     });
+    let columns = columns.collect::<Result<Vec<_>, StorageError>>()?;
     let options = database_options(&StorageOptions { open_files_max: OPEN_FILES_MAX, ..StorageOptions::default() });
     let reopened = DB::open_cf_descriptors_read_only(&options, rocks.path(), columns, false);
     Ok(Some(Database::new(reopened.map_err(StorageError::database("open"))?, true)))

@@ -13,7 +13,7 @@ use crate::{
     },
     columns::Column,
 };
-use alloy_primitives::B256;
+use alloy_primitives::{B256, Bytes, U256};
 use parking_lot::RwLock;
 use schnellru::{ByLength, LruMap};
 use std::{collections::BTreeMap, hash::Hash, rc::Rc};
@@ -172,11 +172,22 @@ pub(super) struct Dictionary<'a> {
     shared: Option<&'a SharedNames>,
     names: BTreeMap<u64, B256>,
     fields: BTreeMap<u64, Rc<Field>>,
+    /// For each field, a record that has its names.
+    templates: BTreeMap<u64, ObservationRecord>,
+    /// The name that was last read. The values of a row share their source, which is usually their subject too.
+    last_name: Option<(u64, B256)>,
 }
 
 impl<'a> Dictionary<'a> {
     pub(super) const fn new(database: &'a Database) -> Self {
-        Self { database, shared: None, names: BTreeMap::new(), fields: BTreeMap::new() }
+        Self {
+            database,
+            shared: None,
+            names: BTreeMap::new(),
+            fields: BTreeMap::new(),
+            templates: BTreeMap::new(),
+            last_name: None,
+        }
     }
 
     /// Makes the dictionary look for a name in `shared` before it reads the database.
@@ -190,6 +201,15 @@ impl<'a> Dictionary<'a> {
     }
 
     pub(super) fn name(&mut self, number: u64) -> Result<B256, StorageError> {
+        let name = match self.last_name {
+            Some((known, name)) if known == number => name,
+            _ => self.read_name(number)?,
+        };
+        self.last_name = Some((number, name));
+        Ok(name)
+    }
+
+    fn read_name(&mut self, number: u64) -> Result<B256, StorageError> {
         let shared = self.shared.and_then(|shared| shared.get(number));
         if let Some(name) = shared.or_else(|| self.names.get(&number).copied()) {
             return Ok(name);
@@ -211,26 +231,45 @@ impl<'a> Dictionary<'a> {
 
     /// Restores the observation from which a value was made.
     pub(super) fn record(&mut self, row: &Row, value: &Value) -> Result<ObservationRecord, StorageError> {
-        let field = self.field(value.field)?;
+        let template = match self.templates.get(&value.field) {
+            Some(template) => template.clone(),
+            None => self.add_template(value.field)?,
+        };
         Ok(ObservationRecord {
-            origin: field.origin,
             transaction: row.transaction,
             log: row.log,
             source: self.name(row.source)?,
+            subject: self.name(row.subject)?,
+            number: value.number,
+            time_ms: row.time_ms,
+            data: value.data.clone(),
+            ..template
+        })
+    }
+
+    fn add_template(&mut self, number: u64) -> Result<ObservationRecord, StorageError> {
+        let field = self.field(number)?;
+        let template = ObservationRecord {
+            origin: field.origin,
+            transaction: 0,
+            log: None,
+            source: B256::ZERO,
             fleet: if field.fleet == 0 { None } else { Some(self.name(field.fleet)?) },
             trust_level: field.trust_level,
             possible_duplicate: field.possible_duplicate,
             mapping_id: self.name(field.mapping)?,
-            subject: self.name(row.subject)?,
+            subject: B256::ZERO,
             property: self.name(field.property)?,
             kind: field.kind,
-            number: value.number,
+            number: U256::ZERO,
             exponent: field.exponent,
-            time_ms: row.time_ms,
+            time_ms: 0,
             time_source: field.time_source,
             unit: field.unit.clone(),
-            data: value.data.clone(),
-        })
+            data: Bytes::new(),
+        };
+        self.templates.insert(number, template.clone());
+        Ok(template)
     }
 }
 

@@ -112,7 +112,8 @@ impl EntryWriter {
     ) -> Result<Row, StorageError> {
         let first = &records[0];
         let source = self.names.number(database, first.source)?;
-        let subject = self.names.number(database, first.subject)?;
+        let subject =
+            if first.subject == first.source { source } else { self.names.number(database, first.subject)? };
         let repeats = finder.find(&mut self.newest, subject, records)?;
         let mut values = Vec::with_capacity(records.len());
         for (position, record) in records.iter().enumerate() {
@@ -229,7 +230,7 @@ fn for_each_entry(
             each(Column::Observations, &row_key(subject, row.time_ms, block, index), &row.encode(subject))?;
         }
         buckets.insert(bucket);
-        names.extend([source, subject]);
+        names.extend([source].into_iter().chain((subject != source).then_some(subject)));
         for value in &row.values {
             fields.insert(value.field);
             if stored.is_listed {

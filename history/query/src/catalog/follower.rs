@@ -13,7 +13,7 @@ use crate::{
     corrections::Lens,
     observations::{Search, public_history},
 };
-use alloy_primitives::{Address, B256, BloomInput, Log, U256};
+use alloy_primitives::{Address, B256, BloomInput, Log, U256, map::HashMap};
 use alloy_sol_types::SolEvent;
 use parking_lot::{RwLock, RwLockReadGuard};
 use pervade_chainspec::params::THINGS_ADDRESS;
@@ -25,7 +25,7 @@ use pervade_storage::{
     ContentCursor, IndexedObservation, LogFilter, ObservationFilter, ObservationQuery, Storage, StorageError,
 };
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     io, mem,
     sync::{
         Arc,
@@ -43,8 +43,8 @@ const RETRY: Duration = Duration::from_secs(5);
 const STEP_BLOCKS_MAX: u64 = 64;
 /// The maximum number of instances that are read again between two steps.
 const STEP_INSTANCES_MAX: usize = 256;
-/// The maximum number of blob slots or observations in one read.
-const READ_MAX: usize = 4_096;
+/// The maximum number of blob slots or observations in one read. That many observations still fit in a core's cache.
+const READ_MAX: usize = 1_024;
 /// The maximum number of pairs of subject and property that are read for a thing when it is first listed.
 const SERIES_MAX: usize = 64;
 /// The maximum number of earlier blocks that are read for their alarms at startup.
@@ -89,10 +89,10 @@ impl CatalogHandle {
             storage: stores.storage().clone(),
             stores,
             shared: shared.clone(),
-            columns: HashMap::new(),
+            columns: HashMap::default(),
             changed_fleets: BTreeSet::new(),
             outdated: Vec::new(),
-            watchers: HashMap::new(),
+            watchers: HashMap::default(),
             lens: Lens::default(),
             corrected: BTreeSet::new(),
         };
@@ -405,10 +405,7 @@ impl Follower {
         loop {
             self.check_running()?;
             let page = self.storage.observations(&query)?;
-            self.observe(&page.found)?;
-            let catalog = self.shared.catalog.read();
-            let sources = page.found.iter().map(|found| found.record.source);
-            suspects.extend(sources.filter(|source| catalog.get(source).is_some_and(|entry| entry.open_alarms > 0)));
+            self.observe(&page.found, &mut suspects)?;
             query.cursor = page.next;
             if query.cursor.is_none() {
                 break;
@@ -487,17 +484,27 @@ impl Follower {
         Ok(())
     }
 
-    fn observe(&mut self, found: &[IndexedObservation]) -> Result {
+    /// Offers new values to their things, and adds those that have an open alarm to `alarmed`.
+    fn observe(&mut self, found: &[IndexedObservation], alarmed: &mut BTreeSet<B256>) -> Result {
         let mut values = Vec::with_capacity(found.len());
         for found in found {
-            if self.lens.redecoding_of(found.block, &found.record).is_some() {
+            let is_redecoded = self.lens.redecoding_of(found.block, &found.record).is_some();
+            if is_redecoded {
                 self.corrected.insert(found.record.source);
-            } else if !self.lens.is_invalid(&found.record) {
-                values.push((found.record.source, LatestValue::new(self.column(found)?, found)));
+            }
+            let counts = !is_redecoded && !self.lens.is_invalid(&found.record);
+            values.push(if counts { Some(LatestValue::new(self.column(found)?, found)) } else { None });
+        }
+
+        let mut values = values.into_iter();
+        let mut catalog = self.shared.catalog.write();
+        for message in found.chunk_by(|one, next| one.record.source == next.record.source) {
+            let source = message[0].record.source;
+            values.by_ref().take(message.len()).flatten().for_each(|value| catalog.observe(&source, value));
+            if catalog.get(&source).is_some_and(|entry| entry.open_alarms > 0) {
+                alarmed.insert(source);
             }
         }
-        let mut catalog = self.shared.catalog.write();
-        values.into_iter().for_each(|(source, value)| catalog.observe(&source, value));
         Ok(())
     }
 

@@ -166,7 +166,8 @@ impl<'a> LatestValues<'a> {
 
     fn load_words(&self, frame: &mut Frame<'_>, page: usize) -> Result<Vec<B256>, PrecompileError> {
         let first = B256::from(frame.load(SEMANTICS_ADDRESS, self.word_slot(page, 0))?);
-        let mut words = vec![first];
+        let mut words = Vec::with_capacity(Page::words(first));
+        words.push(first);
         for position in 1..Page::words(first) {
             words.push(frame.load(SEMANTICS_ADDRESS, self.word_slot(page, position))?.into());
         }

@@ -115,7 +115,11 @@ pub(super) fn emit_all(
             values: Vec::with_capacity(observations.len()),
             data: Vec::new(),
         };
-        observations.into_iter().for_each(|observation| event.push(to_abi(observation.clone())));
+        for &Observation { property, kind, number, exponent, ref unit, ref data, .. } in observations {
+            let unit = ISemantics::Value::unit_word(unit);
+            let value = ISemantics::Value { property, kind: kind_to_abi(kind), number, exponent, unit };
+            event.push_value(value, || Bytes::copy_from_slice(data));
+        }
         frame.emit(SEMANTICS_ADDRESS, &event)?;
     }
     for ValueRejected { property, reason, .. } in &decoded.rejected {
@@ -150,7 +154,12 @@ fn group_by<K: PartialEq>(
         let key = key_of(observation);
         match groups.iter_mut().rev().find(|(known, _)| *known == key) {
             Some((_, group)) => group.push(observation),
-            None => groups.push((key, vec![observation])),
+            None => {
+                // Most payloads have one group.
+                let mut group = Vec::with_capacity(if groups.is_empty() { observations.len() } else { 1 });
+                group.push(observation);
+                groups.push((key, group));
+            }
         }
     }
     groups
@@ -158,23 +167,26 @@ fn group_by<K: PartialEq>(
 
 /// Converts an observation to its ABI struct.
 pub(crate) fn to_abi(observation: Observation) -> ISemantics::Observation {
-    let kind = match observation.kind {
-        ValueKind::Number => ISemantics::ValueKind::Number,
-        ValueKind::Text => ISemantics::ValueKind::Text,
-        ValueKind::Bool => ISemantics::ValueKind::Bool,
-        ValueKind::Bytes => ISemantics::ValueKind::Bytes,
-        ValueKind::Position => ISemantics::ValueKind::Position,
-    };
     ISemantics::Observation {
         subject: observation.subject,
         property: observation.property,
-        kind,
+        kind: kind_to_abi(observation.kind),
         number: observation.number,
         exponent: observation.exponent,
         data: observation.data.into(),
         unit: observation.unit,
         timeMs: observation.time_ms,
         timeSource: time_source_to_abi(observation.time_source),
+    }
+}
+
+fn kind_to_abi(kind: ValueKind) -> ISemantics::ValueKind {
+    match kind {
+        ValueKind::Number => ISemantics::ValueKind::Number,
+        ValueKind::Text => ISemantics::ValueKind::Text,
+        ValueKind::Bool => ISemantics::ValueKind::Bool,
+        ValueKind::Bytes => ISemantics::ValueKind::Bytes,
+        ValueKind::Position => ISemantics::ValueKind::Position,
     }
 }
 

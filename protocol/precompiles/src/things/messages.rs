@@ -180,7 +180,7 @@ pub(super) fn accept_signed(
     // The sequence number is used up only if the payload can be read.
     let decoded = recorder.read(frame, content)?;
     number.use_for(frame, fingerprint)?;
-    recorder.record_signed(frame, thing, content, decoded.as_ref(), origin)?;
+    recorder.record_signed(frame, thing, content, decoded, origin)?;
     Ok(thing.owner())
 }
 

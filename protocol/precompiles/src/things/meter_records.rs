@@ -46,5 +46,5 @@ pub(super) fn accept(
     let times = decoded.iter().flat_map(|decoded| &decoded.payload.observations).map(|reading| reading.time_ms);
     let time_ms = times.max().unwrap_or_else(|| message_time(frame, content.time_ms).ms);
     let content = Content { time_ms: time_ms.min(latest_ms(frame)), ..content };
-    Ok(recorder.record_signed(frame, thing, content, decoded.as_ref(), Origin { key: key.hash, sequence })?)
+    Ok(recorder.record_signed(frame, thing, content, decoded, Origin { key: key.hash, sequence })?)
 }

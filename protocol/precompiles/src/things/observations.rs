@@ -8,14 +8,15 @@ use alloy_primitives::B256;
 use pervade_semantics::EventTime;
 
 /// The observations of one payload, with the mapping that decoded them.
+#[derive(Clone)]
 pub(super) struct ThingObservations {
     pub(super) decoder: PayloadDecoder,
     pub(super) payload: pervade_semantics::DecodedPayload,
 }
 
 /// The observations of a payload that has been recorded.
-pub(super) struct RecordedObservations<'a> {
-    pub(super) decoded: &'a ThingObservations,
+pub(super) struct RecordedObservations {
+    pub(super) decoded: ThingObservations,
     /// It is `None` if the thing has no latest values.
     pub(super) previous: Option<PreviousTimes>,
     /// The Unix millisecond after which a value is dated in the future.
@@ -41,12 +42,12 @@ impl ThingObservations {
 
     /// Stores the observations as the thing's latest values if it has those, emits `Observed`, and counts them.
     pub(super) fn record(
-        &self,
+        self,
         frame: &mut Frame<'_>,
         name: B256,
         thing: &Thing,
         provenance: Provenance,
-    ) -> Result<RecordedObservations<'_>> {
+    ) -> Result<RecordedObservations> {
         let store =
             || self.decoder.store_latest(frame, name, thing.generation(), &self.payload, provenance.trust_level);
         let previous = thing.stores_latest().then(store).transpose()?;

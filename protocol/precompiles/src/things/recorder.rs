@@ -227,7 +227,7 @@ impl<'a> Recorder<'a> {
             };
             frame.emit(THINGS_ADDRESS, &event)?;
         }
-        Ok(self.record(frame, thing, content, decoded.as_ref(), Provenance { trust_level, possible_duplicate }, 0)?)
+        Ok(self.record(frame, thing, content, decoded, Provenance { trust_level, possible_duplicate }, 0)?)
     }
 
     /// Records a message whose signature and sequence number have been accepted.
@@ -236,10 +236,10 @@ impl<'a> Recorder<'a> {
         frame: &mut Frame<'_>,
         thing: Thing,
         content: Content<'_>,
-        decoded: Option<&ThingObservations>,
+        decoded: Option<ThingObservations>,
         Origin { key, sequence }: Origin,
     ) -> Result<()> {
-        let logs = decoded.map_or(0, |decoded| count_logs(&decoded.payload));
+        let logs = decoded.as_ref().map_or(0, |decoded| count_logs(&decoded.payload));
         if logs == 0 {
             let event =
                 IThings::Published { thing: content.name, sequence, payloadHash: frame.keccak(content.payload)? };
@@ -256,7 +256,7 @@ impl<'a> Recorder<'a> {
         frame: &mut Frame<'_>,
         mut thing: Thing,
         Content { name, mapping, time_ms, .. }: Content<'_>,
-        decoded: Option<&ThingObservations>,
+        decoded: Option<ThingObservations>,
         provenance: Provenance,
         sequence: u64,
     ) -> Result<()> {

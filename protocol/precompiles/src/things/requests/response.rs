@@ -180,7 +180,7 @@ pub(super) fn record(
         return Ok(());
     }
 
-    let recorded = decoded.record(frame, id, &thing, Provenance { trust_level, possible_duplicate: false })?;
+    let recorded = decoded.clone().record(frame, id, &thing, Provenance { trust_level, possible_duplicate: false })?;
     let mapping = request.mapping(frame)?;
     let time_ms = message_time(frame, observed_at_ms).ms;
     inbox.add(

@@ -45,15 +45,17 @@ pub(in crate::things) struct Inbox(Vec<Message>);
 
 impl Inbox {
     /// Adds a message if its thing or fleet has triggers. This costs no gas, so the sender cannot tell the difference.
-    pub(in crate::things) fn add(&mut self, header: AcceptedMessage, recorded: Option<RecordedObservations<'_>>) {
+    pub(in crate::things) fn add(&mut self, header: AcceptedMessage, recorded: Option<RecordedObservations>) {
         if lists_of(&header).next().is_none() {
             return;
         }
+        let readings = recorded.as_ref().map(|it| readings_of(it, header.trust_level == TrustLevel::Device));
+        let (decoder, observations) = recorded.map(|it| (it.decoded.decoder, it.decoded.payload.observations)).unzip();
         self.0.push(Message {
             header,
-            decoder: recorded.as_ref().map(|recorded| recorded.decoded.decoder.clone()),
-            observations: recorded.as_ref().map(|it| it.decoded.payload.observations.clone()).unwrap_or_default(),
-            readings: recorded.map(|it| readings_of(it, header.trust_level == TrustLevel::Device)).unwrap_or_default(),
+            decoder,
+            observations: observations.unwrap_or_default(),
+            readings: readings.unwrap_or_default(),
             whole: OnceCell::new(),
         });
     }
@@ -106,10 +108,12 @@ impl Inbox {
     }
 }
 
-fn readings_of(recorded: RecordedObservations<'_>, is_signed: bool) -> Vec<Reading> {
-    let RecordedObservations { decoded, previous, present_ms } = recorded;
+fn readings_of(recorded: &RecordedObservations, is_signed: bool) -> Vec<Reading> {
+    let &RecordedObservations { ref decoded, ref previous, present_ms } = recorded;
     let mut readings = Reading::of_observations(&decoded.payload.observations, is_signed);
-    if let Some(mut times) = previous.map(BTreeMap::from_iter) {
+    if let Some(previous) = previous {
+        let mut times = BTreeMap::new();
+        times.extend(previous.iter().copied());
         // Any reading replaces a latest value that is dated in the future, so a trigger must then store the time itself.
         let is_remembered = readings.iter().all(|reading| reading.time_ms <= present_ms);
         for reading in &mut readings {

@@ -67,10 +67,20 @@ pub(super) use timers::check_timer;
 use crate::slots::Field;
 use alloy_primitives::U256;
 
-/// Builds a storage word from its fields.
+/// Builds a storage word from fields that do not overlap.
 #[inline]
 fn pack<const N: usize>(fields: [(Field, u64); N]) -> U256 {
-    fields.into_iter().fold(U256::ZERO, |word, (field, value)| field.set_u64(word, value))
+    // A trigger's words are packed after each step, and shifting a whole word for each field would dominate that.
+    let mut limbs = [0; U256::LIMBS + 1];
+    for (Field { offset, bits }, value) in fields {
+        let value = value & u64::MAX.wrapping_shr(64u16.saturating_sub(bits).into());
+        let shifted = u128::from(value).wrapping_shl((offset % 64).into());
+        let limb = usize::from(offset / 64);
+        limbs[limb] |= shifted as u64;
+        limbs[limb.saturating_add(1)] |= (shifted >> 64) as u64;
+    }
+    let [limbs @ .., _] = limbs;
+    U256::from_limbs(limbs)
 }
 
 /// Converts seconds to milliseconds.

@@ -140,3 +140,13 @@ fn check_of_the_sender_may_use_all_of_its_gas() {
         Ok(())
     });
 }
+
+#[test]
+fn packing_sets_each_field_like_the_storage_layout() {
+    use crate::slots::Field;
+    for (offset, bits) in (0..256).flat_map(|offset| (1..=256 - offset).map(move |bits| (offset, bits))) {
+        let field = Field::new(offset, bits);
+        let value = 0xfedc_ba98_7654_3217;
+        assert_eq!(super::pack([(field, value)]), field.set_u64(alloy_primitives::U256::ZERO, value), "{field:?}");
+    }
+}
