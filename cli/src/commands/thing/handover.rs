@@ -178,11 +178,10 @@ impl<'a> Handover<'a> {
         Ok(known.map(|known| Self { account, thing, known, lists: Vec::new(), change }))
     }
 
-    /// Sets the lists and the joins of a private stream, and then the gateways.
+    /// Sets the lists of a private stream, and then the gateways.
     async fn apply(&mut self, id: &str, gateways: &[Address], lists: Vec<Vec<Address>>) -> Result<(), CliError> {
-        let has_joins = !without(gateways, &self.known.gateways).is_empty();
-        if self.known.private && (self.lists != lists || has_joins) {
-            private::announce_gateways(self.account, id, &lists, &self.known.gateways, gateways).await?;
+        if self.known.private && self.lists != lists {
+            private::set_handover(self.account, id, &lists).await?;
             self.lists = lists;
         }
         if self.known.gateways != gateways {

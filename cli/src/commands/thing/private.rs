@@ -18,10 +18,10 @@ use crate::{
     },
     remote::Remote,
 };
-use alloy_primitives::{Address, B256, U64};
+use alloy_primitives::{Address, B256};
 use pervade_chainspec::params::{GOVERNANCE_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{IGovernance, IPrivateStreams, private::PrivateStream, thing_name};
-use pervade_private_store::{Definition, DeviceKey, Enrollment, Invalid, Join};
+use pervade_private_store::{Definition, DeviceKey, Enrollment, Invalid};
 use pervade_rpc_types::{PrivateDefinition, PrivateStatus};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,9 +123,7 @@ impl Registration {
             Some(Known { mut definition, on_chain }) => {
                 let key_page = definition.key_page();
                 let handover = definition.handover();
-                let joins = definition.joins();
                 definition.description = description;
-                definition.set_joins(&joins).map_err(|error| invalid("description", error.to_string()))?;
                 definition.set_handover(&handover).map_err(|error| invalid("description", error.to_string()))?;
                 if let Some(hash) = key_page {
                     definition.set_key_page(hash).map_err(|error| invalid("description", error.to_string()))?;
@@ -192,29 +190,10 @@ pub(super) async fn definition(account: &Account, id: &str) -> Result<Definition
     known.map(|known| known.definition).ok_or_else(missing)
 }
 
-/// Prepares the current definition, which others may have updated during the handover, for a change from the gateways
-/// `old` to `new`. It gets the `lists` of the handover, and a record of each gateway that joins.
-pub(super) async fn announce_gateways(
-    account: &Account,
-    id: &str,
-    lists: &[Vec<Address>],
-    old: &[Address],
-    new: &[Address],
-) -> Result<(), CliError> {
+/// Writes the lists of a handover into the current definition, which others may have updated in the meantime.
+pub(super) async fn set_handover(account: &Account, id: &str, lists: &[Vec<Address>]) -> Result<(), CliError> {
     let mut definition = definition(account, id).await?;
     let previous = definition.hash();
-    let stream = definition.stream();
-
-    let block: U64 = account.node.call("eth_blockNumber", json!([])).await?;
-    let replaced = Vec::from_iter(old.iter().filter(|gateway| !new.contains(gateway)).copied());
-    let mut joins = definition.joins();
-    joins.retain(|gateway, _| new.contains(gateway));
-    for &gateway in new.iter().filter(|gateway| !old.contains(gateway)) {
-        let sequence = account.view(THINGS_ADDRESS, &IPrivateStreams::sequenceOfCall { stream, gateway }).await?;
-        joins.insert(gateway, Join { block: block.to(), sequence, replaced: replaced.clone() });
-    }
-
-    definition.set_joins(&joins).map_err(|error| invalid("description", error.to_string()))?;
     definition.set_handover(lists).map_err(|error| invalid("description", error.to_string()))?;
     replace(account, previous, &definition).await
 }

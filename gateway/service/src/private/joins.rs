@@ -1,32 +1,127 @@
 //! Deals with the return of a gateway to a stream that other gateways have served meanwhile.
 //!
 //! The gateway's sessions have kept filling, with copies of readings that the owner may have erased. A gateway that was
-//! down or has lost its journal has not seen the stream leave, so the owner records each [`Join`] in the definition.
-use crate::publisher::cuts;
-use alloy_primitives::{Address, B256};
+//! down or has lost its journal has not seen the stream leave, so it reads the stream's assignments from the chain's logs.
+use crate::{GatewayError, chain::Chain, publisher::cuts};
+use alloy_primitives::{Address, B256, Bytes, U64, U256};
+use alloy_sol_types::SolEvent;
+use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_contracts::{
+    IPrivateStreams::{Committed, PrivateStreamRegistered},
+    IThings::GatewaysAssigned,
+};
 use pervade_journal::{JournalError, Table, Transaction};
-use pervade_private_store::Join;
+use serde::Deserialize;
+use serde_json::json;
 
-/// The [`Join::block`] of the last join that the journal has dealt with, by stream.
+/// The block and the sequence of the last [`Arrival`] that the journal has dealt with, by stream.
 const JOINS: Table = Table("private joins");
 
-/// A join of this gateway, after which it has committed nothing.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Arrival {
-    stream: B256,
+/// A log in JSON-RPC.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Log {
+    block_number: U64,
+    topics: Vec<B256>,
+    data: Bytes,
+}
+
+/// A page of `pervade_getLogs`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct LogPage {
+    logs: Vec<Log>,
+    next: Option<U256>,
+    pruned_before: Option<U64>,
+}
+
+/// What the node's blocks show of a gateway's commitments to a stream, which include its heartbeats.
+#[derive(Clone, Copy)]
+enum LastCommitment {
+    In { block: u64 },
+    NoneSince { block: u64 },
+}
+
+/// A list of gateways that a stream has got.
+struct Assignment {
     block: u64,
+    is_registration: bool,
+    names_gateway: bool,
+}
+
+impl Assignment {
+    fn decode(log: &Log, accounts: &[Address]) -> Option<Self> {
+        let is_registration = log.topics.first() == Some(&PrivateStreamRegistered::SIGNATURE_HASH);
+        let gateways = if is_registration {
+            PrivateStreamRegistered::decode_raw_log(&log.topics, &log.data).ok()?.gateways
+        } else {
+            GatewaysAssigned::decode_raw_log(&log.topics, &log.data).ok()?.gateways
+        };
+        let names_gateway = gateways.iter().any(|gateway| accounts.contains(gateway));
+        Some(Self { block: log.block_number.to(), is_registration, names_gateway })
+    }
+}
+
+/// Returns the block in which a gateway was added to a stream, unless it has committed since.
+///
+/// `accounts` has its current and former ones. A new key continues the sessions and the journal of the old one.
+pub(super) async fn unanswered(chain: &Chain, stream: B256, accounts: &[Address]) -> Result<Option<u64>, GatewayError> {
+    let last = last_commitment(chain, stream, accounts).await?;
+    let (LastCommitment::In { block } | LastCommitment::NoneSince { block }) = last;
+    let events = [PrivateStreamRegistered::SIGNATURE_HASH, GatewaysAssigned::SIGNATURE_HASH];
+    let filter = json!({ "address": THINGS_ADDRESS, "topics": [events, stream], "fromBlock": U64::from(block) });
+    let logs: Vec<Log> = chain.rpc("eth_getLogs", json!([filter])).await?;
+    let assignments = Vec::from_iter(logs.iter().filter_map(|log| Assignment::decode(log, accounts)));
+    Ok(join_after(last, &assignments))
+}
+
+async fn last_commitment(chain: &Chain, stream: B256, accounts: &[Address]) -> Result<LastCommitment, GatewayError> {
+    let gateways = Vec::from_iter(accounts.iter().map(Address::into_word));
+    let topics = json!([Committed::SIGNATURE_HASH, stream, gateways]);
+    let mut filter = json!({ "address": THINGS_ADDRESS, "topics": topics, "limit": "0x1" });
+    loop {
+        let page: LogPage = chain.rpc("pervade_getLogs", json!([filter])).await?;
+        if let Some(log) = page.logs.first() {
+            return Ok(LastCommitment::In { block: log.block_number.to() });
+        }
+        if page.next.is_none() {
+            return Ok(LastCommitment::NoneSince { block: page.pruned_before.unwrap_or_default().to() });
+        }
+        filter["cursor"] = json!(page.next);
+    }
+}
+
+/// Returns the block of the gateway's last join after a commitment, given the assignments from there on, oldest first.
+fn join_after(last: LastCommitment, assignments: &[Assignment]) -> Option<u64> {
+    let absence = assignments.iter().rposition(|it| !it.names_gateway);
+    match (last, absence) {
+        (LastCommitment::In { block }, Some(index)) => {
+            assignments.get(index + 1).map(|it| it.block).filter(|it| *it > block)
+        }
+        (LastCommitment::In { .. }, None) => None,
+        (LastCommitment::NoneSince { .. }, Some(index)) => assignments.get(index + 1).map(|it| it.block),
+        // If the node has pruned the earlier assignments, nothing shows that the gateway has served the stream lately.
+        (LastCommitment::NoneSince { .. }, None) => {
+            assignments.first().filter(|it| !it.is_registration).map(|it| it.block)
+        }
+    }
+}
+
+/// A join of this gateway.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Arrival {
+    /// The block of the assignment.
+    pub(super) block: u64,
+    /// The sequence number of the gateway's last batch before it.
+    pub(super) sequence: u64,
 }
 
 impl Arrival {
-    /// Returns the arrival of a gateway that has had these `accounts`, and is at the batch `sequence`. A new key continues
-    /// the sessions and the journal of the old one, so it does not arrive.
-    pub(super) fn of(stream: B256, join: &Join, accounts: &[Address], sequence: u64) -> Option<Self> {
-        let is_new_key = join.replaced.iter().any(|replaced| accounts.contains(replaced));
-        (sequence == join.sequence && !is_new_key).then_some(Self { stream, block: join.block })
-    }
-
-    pub(super) fn is_recorded(self, transaction: &Transaction<'_>) -> Result<bool, JournalError> {
-        Ok(transaction.get(JOINS, self.stream.as_slice())?.is_some_and(|block| block == self.block.to_be_bytes()))
+    /// Returns the last arrival at a stream that the journal has dealt with.
+    pub(super) fn recorded(transaction: &Transaction<'_>, stream: B256) -> Result<Option<Self>, JournalError> {
+        let Some(bytes) = transaction.get(JOINS, stream.as_slice())? else { return Ok(None) };
+        let (&[block, sequence], _) = bytes.as_chunks::<8>() else { return Ok(None) };
+        Ok(Some(Self { block: u64::from_be_bytes(block), sequence: u64::from_be_bytes(sequence) }))
     }
 
     /// Abandons the stream's sessions, which must have no subscriptions. The messages that the journal has collected from
@@ -34,13 +129,13 @@ impl Arrival {
     pub(super) fn record(
         self,
         transaction: &mut Transaction<'_>,
+        stream: B256,
         own: Address,
         has_erasures: bool,
         now_ms: u64,
     ) -> Result<u64, JournalError> {
-        let stream = self.stream;
         transaction.set_sessions(stream, &[], own, now_ms)?;
-        transaction.put(JOINS, stream.as_slice(), &self.block.to_be_bytes())?;
+        transaction.put(JOINS, stream.as_slice(), [self.block, self.sequence].map(u64::to_be_bytes).as_flattened())?;
         if transaction.private_numbers(stream)?.is_empty() {
             Ok(0)
         } else if has_erasures {
@@ -59,14 +154,42 @@ mod tests {
 
     const STREAM: B256 = B256::repeat_byte(5);
     const OWN: Address = Address::repeat_byte(1);
+    const FORMER: Address = Address::repeat_byte(2);
+    const OTHER: Address = Address::repeat_byte(3);
+
+    /// Returns the join after some assignments, each with its block and its only gateway. Block 1 registers the stream.
+    fn join(last: LastCommitment, assignments: &[(u64, Address)]) -> Option<u64> {
+        let decode = |&(block, gateway): &(u64, Address)| {
+            let gateways = vec![gateway];
+            let event = if block == 1 {
+                PrivateStreamRegistered {
+                    stream: STREAM,
+                    owner: OTHER,
+                    isFleet: true,
+                    definitionHash: B256::ZERO,
+                    gateways,
+                }
+                .encode_log_data()
+            } else {
+                GatewaysAssigned { thing: STREAM, gateways }.encode_log_data()
+            };
+            let log = Log { block_number: U64::from(block), topics: event.topics().to_vec(), data: event.data };
+            Assignment::decode(&log, &[OWN, FORMER]).unwrap()
+        };
+        join_after(last, &Vec::from_iter(assignments.iter().map(decode)))
+    }
 
     #[test]
-    fn gateway_arrives_unless_it_has_committed_since_or_only_has_a_new_key() {
-        let other = Address::repeat_byte(2);
-        let join = Join { block: 9, sequence: 3, replaced: vec![other] };
-        assert!(Arrival::of(STREAM, &join, &[OWN], 3).is_some());
-        assert!(Arrival::of(STREAM, &join, &[OWN], 4).is_none());
-        assert!(Arrival::of(STREAM, &join, &[other, OWN], 3).is_none());
+    fn gateway_joins_if_an_assignment_since_its_last_commitment_lacks_it() {
+        let committed = LastCommitment::In { block: 5 };
+        assert_eq!(join(committed, &[(6, OTHER), (7, OWN), (8, OWN)]), Some(7));
+        assert_eq!(join(committed, &[(6, OTHER), (7, OWN), (8, OTHER), (9, OWN)]), Some(9));
+        assert_eq!(join(committed, &[]), None);
+        assert_eq!(join(committed, &[(6, FORMER), (7, OWN)]), None, "a new key is no other gateway");
+
+        let never = LastCommitment::NoneSince { block: 0 };
+        assert_eq!([OTHER, OWN].map(|first| join(never, &[(1, first), (7, OWN)])), [Some(7), None]);
+        assert_eq!(join(LastCommitment::NoneSince { block: 5 }, &[(7, OWN)]), Some(7), "its departure is pruned");
     }
 
     #[tokio::test]
@@ -75,15 +198,15 @@ mod tests {
             let journal = Journal::in_memory();
             let message = Message { time_ms: 5_000, ..Message::default() };
             journal.push_private(STREAM, [DeviceMessage { device_id: "a".into(), message }]).await;
+            let arrival = Arrival { block: 9, sequence: 3 };
             let recorded = journal.transact(move |transaction| {
-                let arrival = Arrival { stream: STREAM, block: 9 };
                 transaction.set_sessions(STREAM, &[7], OWN, 1)?;
-                let dropped = arrival.record(transaction, OWN, has_erasures, 2)?;
-                let next = Arrival { block: 10, ..arrival };
-                let is_recorded = [arrival.is_recorded(transaction)?, next.is_recorded(transaction)?];
-                Ok((dropped, is_recorded, transaction.abandoned_sessions(STREAM)?))
+                let before = Arrival::recorded(transaction, STREAM)?;
+                let dropped = arrival.record(transaction, STREAM, OWN, has_erasures, 2)?;
+                let after = Arrival::recorded(transaction, STREAM)?;
+                Ok((dropped, [before, after], transaction.abandoned_sessions(STREAM)?))
             });
-            assert_eq!(recorded.await.unwrap(), (u64::from(has_erasures), [true, false], vec![7]));
+            assert_eq!(recorded.await.unwrap(), (u64::from(has_erasures), [None, Some(arrival)], vec![7]));
             assert_eq!(journal.all_private(STREAM).await.is_empty(), has_erasures);
         }
     }

@@ -1,5 +1,8 @@
 //! The task of one private stream. It fetches the definition and keeps it up to date.
-use super::{Context, PrivateFeed, TaskState, joins::Arrival};
+use super::{
+    Context, PrivateFeed, TaskState,
+    joins::{self, Arrival},
+};
 use crate::{
     GatewayError,
     chain::{RegisteredThing, TrustLevel},
@@ -101,7 +104,7 @@ impl StreamTask {
             context.chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(Hold::node)?;
         let definition = self.definition(&on_chain).await?;
         let has_erasures = on_chain.tombstones > 0;
-        let has_joined = Box::pin(self.arrive(&definition, has_erasures)).await?;
+        let has_joined = Box::pin(self.arrive(has_erasures)).await?;
         let handover = definition.handover();
         // A contract or a script can change the list without the handover of `pervade fleet add`.
         let share = |gateways: &[Address]| (gateways.len(), gateways.iter().position(|it| *it == context.own));
@@ -123,18 +126,25 @@ impl StreamTask {
         Ok(Some(principal))
     }
 
-    /// Returns whether the gateway has just [joined](super::joins) the stream, and deals with that once.
-    async fn arrive(&self, definition: &Definition, has_erasures: bool) -> Result<bool, Hold> {
+    /// Returns whether the gateway has [joined](joins) the stream since its last batch, and deals with that once.
+    async fn arrive(&self, has_erasures: bool) -> Result<bool, Hold> {
         let Context { own, chain, journal, status, .. } = &*self.context;
         let own = *own;
         let stream = self.stream;
-        let Some(join) = definition.joins().remove(&own) else { return Ok(false) };
+        let accounts = [journal.accounts(), vec![own]].concat();
+        let joined_in = joins::unanswered(chain, stream, &accounts).await.map_err(Hold::node)?;
+        let known = journal.transact(move |transaction| Arrival::recorded(transaction, stream));
+        let known = known.await.map_err(Hold::node)?;
+        if joined_in.is_none() && known.is_none() {
+            return Ok(false);
+        }
+
         let sequence =
             chain.view(&IPrivateStreams::sequenceOfCall { stream, gateway: own }).await.map_err(Hold::node)?;
-        let Some(arrival) = Arrival::of(stream, &join, &journal.accounts(), sequence) else { return Ok(false) };
-        if journal.transact(move |transaction| arrival.is_recorded(transaction)).await.map_err(Hold::node)? {
-            return Ok(true);
-        }
+        let Some(block) = joined_in.filter(|block| known.is_none_or(|known| known.block < *block)) else {
+            return Ok(known.is_some_and(|known| known.sequence == sequence));
+        };
+        let arrival = Arrival { block, sequence };
 
         // The gateway may be collecting from its stored assignment. A subscription is listed until its last message is durable.
         self.deliver(Lookup::Undefined).await;
@@ -144,7 +154,8 @@ impl StreamTask {
         }
 
         let now_ms = journal.now_ms();
-        let recorded = journal.transact(move |transaction| arrival.record(transaction, own, has_erasures, now_ms));
+        let recorded =
+            journal.transact(move |transaction| arrival.record(transaction, stream, own, has_erasures, now_ms));
         let messages = recorded.await.map_err(Hold::node)?;
         if messages > 0 {
             count_messages("rejected", messages as usize);

@@ -40,6 +40,8 @@ impl NodeRpc for ScriptedNode {
             "eth_blockNumber" | "eth_getTransactionCount" | "eth_estimateGas" => json!("0x1"),
             "eth_sendRawTransaction" => json!(B256::ZERO),
             "pervade_getRequests" => json!({ "requests": [] }),
+            "pervade_getLogs" => json!({ "logs": [], "next": null }),
+            "eth_getLogs" => json!([]),
             "link_things" => json!([[], null]),
             "pervade_getGatewayStreams" => {
                 tokio::time::sleep(LIST_DELAY).await;

@@ -2,7 +2,7 @@
 use alloy_primitives::{B256, U64, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use pervade_chainspec::params::THINGS_ADDRESS;
-use pervade_contracts::{DeviceMessage, SigningDomain, digest};
+use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest};
 use pervade_tests::gateway::{BrokerProtocol, CliTestbed, GatewayProcess, allow, gateway_key, printed_id, wait_until};
 use serde_json::{Value, json};
 use std::{fs, time::UNIX_EPOCH};
@@ -262,26 +262,29 @@ async fn long_commands_refuse_an_empty_range_of_time() -> eyre::Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn long_stream_that_returns_to_a_gateway_that_was_down_gets_no_erased_reading() -> eyre::Result<()> {
+/// Moves a fleet away from a gateway that is down and back, with an erasure in between. The moves are direct calls, so
+/// only the chain tells the gateway of them.
+async fn check_return(loses_journal: bool) -> eyre::Result<()> {
     let dir = tempfile::tempdir()?;
     let testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
     let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port()) + "[batch]\ndelay_ms = 200\n";
     let rpc = testbed.node.rpc.url();
     let mut first = GatewayProcess::start(&dir.path().join("first"), 0, rpc, &config).await?;
     let second = GatewayProcess::start(&dir.path().join("second"), 1, rpc, &config).await?;
-    let assign = |gateway: u32| {
-        testbed.run(&format!(
-            "fleet add urn:x:{{{{N}}}} --private --mqtt BROKER/x/{{{{N}}}} --no-check --no-handover --gateway {} \
-             --mapping models/climate/json-sensor.mapping.json",
-            gateway_key(gateway).address()
-        ))
-    };
     let is_subscribed = async |gateway: &GatewayProcess| -> eyre::Result<bool> {
         let status = gateway.status().await?;
         Ok(status["head"] != 0 && status["lookups"] == 0 && status["sources"][0]["state"] == "connected")
     };
-    let fleet = printed_id(&assign(0)?, "fleet")?;
+    let added = testbed.run(&format!(
+        "fleet add urn:x:{{{{N}}}} --private --mqtt BROKER/x/{{{{N}}}} --no-check --no-handover --gateway {} \
+         --mapping models/climate/json-sensor.mapping.json",
+        gateway_key(0).address()
+    ))?;
+    let fleet = printed_id(&added, "fleet")?;
+    let assign = async |gateway: u32| -> eyre::Result<()> {
+        let call = IThings::assignGatewaysCall { thing: fleet, gateways: vec![gateway_key(gateway).address()] };
+        testbed.client().await?.things(&call).await.map(drop)
+    };
     wait_until("the first gateway", async || is_subscribed(&first).await).await?;
     let tag: B256 =
         serde_json::from_value(testbed.node.rpc.call("pervade_getPrivateTag", json!([fleet, "urn:x:a"])).await?)?;
@@ -298,19 +301,32 @@ async fn long_stream_that_returns_to_a_gateway_that_was_down_gets_no_erased_read
     wait_until("the waiting reading", async || has(1.0).await).await?;
 
     first.kill()?;
-    assign(1)?;
+    assign(1).await?;
     wait_until("the second gateway", async || is_subscribed(&second).await).await?;
     publish(2).await?;
     wait_until("the reading to erase", async || has(2.0).await).await?;
     testbed.run(&format!("private erase {fleet} --yes"))?;
 
-    assign(0)?;
+    assign(0).await?;
+    if loses_journal {
+        fs::remove_dir_all(dir.path().join("first/journal"))?;
+    }
     first.restart().await?;
     wait_until("the return", async || is_subscribed(&first).await).await?;
     publish(3).await?;
     wait_until("the new reading", async || has(3.0).await).await?;
     assert_eq!(readings(&testbed, tag).await?, [Some(3.0)]);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_stream_that_returns_to_a_gateway_that_was_down_gets_no_erased_reading() -> eyre::Result<()> {
+    check_return(false).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_stream_that_returns_to_a_gateway_without_its_journal_gets_no_erased_reading() -> eyre::Result<()> {
+    check_return(true).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
