@@ -1,5 +1,6 @@
 //! Reads the messages of public devices from receipts. It never uses the observation index, which can lag or skip.
 use crate::{
+    continuations::Continuations,
     error::{AgreementError, Result},
     evaluator::Evaluator,
     logs::{Lookup, header},
@@ -7,16 +8,20 @@ use crate::{
 use alloy_primitives::B256;
 use alloy_sol_types::SolEvent;
 use pervade_billing::sources::{
-    Budget, Channel, DeviceEdge, Devices, Neighbors, add_receipt, lead_seconds_max, reading_times, span_of,
+    Budget, Channel, DeviceEdge, Devices, Neighbors, add_receipt, lead_seconds_max, reading_times, sources_of, span_of,
 };
 use pervade_contracts::{
     ISemantics::Observed,
     addresses::SEMANTICS_ADDRESS,
+    agreements::Source,
     private::{Edge, Side},
 };
 use pervade_history::private::latest_state;
 use pervade_storage::{LogFilter, Receipt, Storage};
-use std::{collections::BTreeSet, ops::RangeInclusive};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 /// Collects the messages of all devices in one pass over the blocks.
 pub(crate) fn collect(evaluator: &Evaluator<'_>, devices: &mut Devices, budget: &Budget) -> Result<()> {
@@ -40,13 +45,13 @@ pub(crate) fn collect(evaluator: &Evaluator<'_>, devices: &mut Devices, budget: 
     })
 }
 
-/// Finds the neighbors of some channels at one edge.
+/// Finds the neighbors of some channels at one edge. A neighbor is a reading that one of the offer's sources admits.
 ///
 /// The search goes back in growing steps, so that it reads old blocks only for a meter that has been silent.
 pub(crate) fn neighbors(evaluator: &Evaluator<'_>, edge: Edge, edges: &[DeviceEdge]) -> Result<Neighbors> {
     let storage = evaluator.engine.storage();
     let lead = lead_seconds_max(evaluator.terms.rules());
-    let mut search = NeighborSearch { edge, open: edges.iter().copied().collect(), found: Neighbors::new() };
+    let mut search = NeighborSearch::new(evaluator, edge, edges);
     if edge.side == Side::After {
         let first = first_block_from(storage, edge.time.saturating_sub(lead), evaluator.block)?;
         search.read(evaluator, first..=evaluator.block)?;
@@ -89,39 +94,57 @@ pub(crate) fn neighbors(evaluator: &Evaluator<'_>, edge: Edge, edges: &[DeviceEd
 }
 
 /// A search for the neighbors of public channels at one edge.
-struct NeighborSearch {
+struct NeighborSearch<'a> {
     edge: Edge,
+    /// The offer's sources on each of the things.
+    sources: BTreeMap<B256, Vec<&'a Source>>,
+    continuations: Continuations<'a>,
     /// The channels that can still get a nearer reading that matters. One within the margin is near enough.
     open: BTreeSet<DeviceEdge>,
     found: Neighbors,
 }
 
-impl NeighborSearch {
+impl<'a> NeighborSearch<'a> {
+    fn new(evaluator: &Evaluator<'a>, edge: Edge, edges: &[DeviceEdge]) -> Self {
+        // All items take part, so that the result does not depend on which of them share a pass.
+        let mut sources = BTreeMap::from_iter(edges.iter().map(|it| (it.stream, Vec::new())));
+        for source in evaluator.annex.items.iter().flat_map(sources_of) {
+            if let Some(own) = sources.get_mut(&source.thing) {
+                own.push(source);
+            }
+        }
+        let continuations = Continuations::new(evaluator.engine);
+        Self { edge, sources, continuations, open: edges.iter().copied().collect(), found: Neighbors::new() }
+    }
+
     fn read(&mut self, evaluator: &Evaluator<'_>, blocks: RangeInclusive<u64>) -> Result<()> {
         if blocks.is_empty() {
             return Ok(());
         }
         let names = Vec::from_iter(BTreeSet::from_iter(self.open.iter().map(|it| it.stream)));
         let runs = runs_with(evaluator, &names, blocks)?;
+        let mut outcome = Ok(());
         visit_blocks(evaluator, names, runs, |receipts| {
-            for (thing, channel, time) in receipts.iter().flat_map(|receipt| reading_times(&receipt.logs)) {
-                self.add(thing, channel, time);
-                self.add(thing, Channel { subject: B256::ZERO, ..channel }, time);
-            }
-            !self.open.is_empty()
-        })
+            outcome = receipts.iter().try_for_each(|receipt| self.add(receipt));
+            outcome.is_ok() && !self.open.is_empty()
+        })?;
+        outcome
     }
 
-    fn add(&mut self, thing: B256, channel: Channel, time: u64) {
-        let edge = self.edge;
-        let at = DeviceEdge { stream: thing, device: B256::ZERO, channel: Some(channel), edge };
-        if !self.open.contains(&at) || !edge.seconds(self.found.get(&at).copied()).contains(&time) {
-            return;
-        }
-        self.found.insert(at, time);
-        if time.abs_diff(edge.time) <= u64::from(edge.margin) {
-            self.open.remove(&at);
-        }
+    fn add(&mut self, receipt: &Receipt) -> Result<()> {
+        let Self { edge, sources, continuations, open, found } = self;
+        let edge = *edge;
+        reading_times(&receipt.logs, sources, |source, mapping, time| {
+            let at = DeviceEdge { stream: source.thing, device: B256::ZERO, channel: Some(Channel::of(source)), edge };
+            let is_nearer = open.contains(&at) && edge.seconds(found.get(&at).copied()).contains(&time);
+            if is_nearer && (mapping == source.mappingId || continuations.continues(mapping, source.mappingId)?) {
+                found.insert(at, time);
+                if time.abs_diff(edge.time) <= u64::from(edge.margin) {
+                    open.remove(&at);
+                }
+            }
+            Ok(())
+        })
     }
 }
 

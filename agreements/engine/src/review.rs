@@ -229,6 +229,10 @@ pub(crate) fn examine(
         .deadline
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
+    let agreed = replaced.map_or(0, |it| it.annex.items.len());
+    if is_party && let Some(message) = edges::distant_problem(registry, offer, annex, terms, agreed)? {
+        add_finding(&mut review, "distant-reading", message, overrides);
+    }
     if let Some(agreement) = amended {
         corrections::check(engine, agreement, proposal, registry.has_private_role, &mut review, overrides)?;
         proposals::check_loss(

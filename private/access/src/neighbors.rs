@@ -10,6 +10,7 @@ use pervade_contracts::{
 };
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_store::{Cursor, DeviceQuery, Order, Span, Store, StoredMessage};
+use pervade_semantics::TimeSource;
 use pervade_storage::{StateView, StorageError};
 use std::ops::RangeInclusive;
 
@@ -99,7 +100,8 @@ impl<'a> NeighborSearch<'a> {
         DeviceQuery { device, times_ms: first_ms..=last_ms, batches, order, after: Some(after), limit: 1 }
     }
 
-    /// Returns whether a message can be a neighbor. A meter's must have a counter, and not only a status.
+    /// Returns whether a message can be a neighbor. A meter's must have a counter, and not only a status. No bill counts
+    /// a reading whose time is a substitute, as it can be after a power cut.
     fn has_reading(
         &mut self,
         state: &mut PrivateState<'_, StateView>,
@@ -108,6 +110,7 @@ impl<'a> NeighborSearch<'a> {
         let Ok(readings) = self.mappings.read(state, self.domain, stored)? else { return Ok(false) };
         let decoder = self.mappings.load(state, stored.message.mapping)?;
         let counters = Vec::from_iter(decoder.into_iter().flat_map(|it| it.counters()));
-        Ok(readings.observations.iter().any(|it| counters.is_empty() || counters.contains(&it.property)))
+        let mut dated = readings.observations.iter().filter(|it| it.time_source != TimeSource::Fallback);
+        Ok(dated.any(|it| counters.is_empty() || counters.contains(&it.property)))
     }
 }

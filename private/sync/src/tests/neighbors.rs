@@ -194,3 +194,27 @@ fn a_second_node_gets_the_neighbors_without_the_owner() {
     network.sync(&second, &[&first]);
     assert_eq!(second.values(network.tag("a")), [2, 201, 400]);
 }
+
+#[test]
+fn a_reading_with_a_substitute_time_is_no_neighbor() {
+    // The control has a usable time.
+    for (payload, expected) in [(r#"{"t":3}"#, &[2, 3][..]), (r#"{"t":3,"age":0}"#, &[3])] {
+        let network = Network::new();
+        let owner = network.owner();
+        rent(&network, "a", &(30..=40));
+        wait_until(&network, 2);
+        network.commit(&owner, &[("a", 2)]);
+        wait_until(&network, 3);
+        let time_ms = network.time.get() * 1_000;
+        let message = Message { time_ms, mapping: network.mapping, payload: payload.into(), ..Message::default() };
+        let mut submission = network.submission(&owner, &[]);
+        submission.messages = encode_messages(&[DeviceMessage { device_id: "a".into(), message }]).into();
+        network.commit_submission(&owner, &submission);
+        wait_until(&network, 31);
+        network.sync(&owner, &[]);
+
+        let tenant = network.node(READER, 0);
+        network.sync(&tenant, &[&owner]);
+        assert_eq!(tenant.values(network.tag("a")), expected, "{payload}");
+    }
+}

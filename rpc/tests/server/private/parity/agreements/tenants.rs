@@ -1,5 +1,7 @@
 //! Offers for the meters of homes share no more than they bill, and consecutive bills add up.
 use super::*;
+use pervade_chainspec::params::GOVERNANCE_ADDRESS;
+use pervade_contracts::IGovernance;
 use pervade_rpc_types::{AgreementReview, FindingSeverity};
 use std::ops::RangeInclusive;
 
@@ -11,6 +13,10 @@ struct Homes {
     /// Whether the meters are [`PUBLIC`] or [`PRIVATE`].
     path: usize,
     mapping: B256,
+    /// A mapping that scales the values, so that no bill counts them.
+    other_mapping: B256,
+    /// Whether the meters report with that mapping six hours before and after a move.
+    has_strays: bool,
 }
 
 impl Homes {
@@ -26,7 +32,7 @@ impl Homes {
             maximum: I256::MAX,
         };
         let model = ISemantics::defineModelCall { iri: "urn:meter".into(), properties: vec![counter] };
-        let document = json!({
+        let mut document = json!({
             "time": {"path": "$.at", "format": "unix-ms", "fallback": false},
             "observations": [{"property": "urn:energy", "value": "$.value"}],
         });
@@ -37,7 +43,9 @@ impl Homes {
         };
         market.fixture.send_as(&signer(), SEMANTICS_ADDRESS, &model).await;
         market.fixture.send_as(&signer(), SEMANTICS_ADDRESS, &mapping).await;
-        Self { market, path, mapping: keccak256(&mapping.abi_encode()[4..]) }
+        document["observations"][0]["scale"] = json!(10);
+        let other_mapping = market.fixture.define_mapping_of(mapping.model, &document.to_string()).await;
+        Self { market, path, mapping: keccak256(&mapping.abi_encode()[4..]), other_mapping, has_strays: false }
     }
 
     /// Commits readings, each as a device, an hour and a value.
@@ -95,6 +103,12 @@ async fn bills_of_a_move(mut homes: Homes, devices: &[u32], waits: bool) -> [i12
 
     homes.market.wait_until(102 * 60);
     homes.report(readings(6..=102, 0)).await;
+    if homes.has_strays {
+        homes.market.wait_until(252 * 60);
+        let agreed = std::mem::replace(&mut homes.mapping, homes.other_mapping);
+        homes.report(readings(240..=240, 0).chain(readings(252..=252, 0))).await;
+        homes.mapping = agreed;
+    }
     homes.market.wait_until(380 * 60);
     // The move is in hour 246, and the ruling time is 30 days.
     assert_eq!([380, 246 + 30 * 24].map(lacks_final_reading), [waits, false]);
@@ -129,6 +143,71 @@ async fn two_tenants_pay_for_what_the_meter_has_counted_although_it_is_silent_du
 #[tokio::test(flavor = "multi_thread")]
 async fn two_tenants_pay_for_what_a_silent_public_meter_has_counted() {
     check_move(PUBLIC, &[1]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_public_reading_with_another_mapping_does_not_stand_for_the_nearest_one() {
+    let homes = Homes { has_strays: true, ..Homes::new(PUBLIC, |_| ()).await };
+    // These are the amounts of `check_move`, which is the control without such readings.
+    assert_eq!(bills_of_a_move(homes, &[1], true).await, [100 * (192 + 144); 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_move_after_96_silent_days_needs_a_margin_with_which_the_bills_add_up() {
+    for path in [PUBLIC, PRIVATE] {
+        let mut homes = Homes::new(path, |_| ()).await;
+        let objects = async |homes: &Homes, offer: &Value| {
+            let request = json!({"offer": offer, "account": signer().address()});
+            let review: AgreementReview = homes.market.call("pervade_draftAgreement", request).await;
+            review.findings.iter().any(|it| it.code == "distant-reading")
+        };
+        // The move is in hour 2,406.
+        let mut old = homes.offer("2100-01-01T06:00:00Z", [1]);
+        old["period"] = json!("100d");
+        let mut new = homes.offer("2100-04-11T06:00:00Z", [1]);
+        new["period"] = json!("1d");
+        homes.report([(1, 0, 0)]).await;
+        assert!(!objects(&homes, &new).await, "no other agreement bills the meter");
+        let old = homes.market.agree_to_file(old).await;
+
+        homes.market.wait_until(102 * 60);
+        homes.report((6..=102).step_by(6).map(|hour| (1, hour, 2 * hour))).await;
+        homes.market.wait_until(2_400 * 60);
+        assert!(objects(&homes, &new).await);
+        new["margin"] = json!("97d");
+        assert!(!objects(&homes, &new).await);
+        let new = homes.market.agree_to_file(new).await;
+
+        // The meter counts 2 units an hour while it reports, and 1 in the silence from hour 102 to hour 2,418.
+        homes.market.wait_until(2_440 * 60);
+        homes.report((2_418..=2_436).step_by(6).map(|hour| (1, hour, 2 * hour - 2_316))).await;
+        let paid = [old, new].map(|id| {
+            let amount = homes.market.evaluate(id, Default::default()).unwrap().amounts.remove(0);
+            amount.due + amount.byEstimate as i128
+        });
+        assert_eq!(paid, [100 * (2 * 96 + 2_304), 100 * (12 + 2 * 12)]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_offer_can_name_an_arbiter_whose_admission_has_yet_to_take_effect() {
+    let homes = Homes::new(PUBLIC, |_| ()).await;
+    let fixture = &homes.market.fixture;
+    let admission = ("newcomer".to_owned(), Address::repeat_byte(7), U256::from(1), Vec::<B256>::new());
+    let arguments = alloy_sol_types::SolValue::abi_encode_params(&admission).into();
+    let action = IGovernance::Action::AdmitMember;
+    let vote = IGovernance::proposeCall { action, arguments, expiry: FUTURE + 600 };
+    fixture.send_as(&signer(), GOVERNANCE_ADDRESS, &vote).await;
+
+    let mut offer = homes.offer("2100-01-02T00:00:00Z", [1]);
+    offer["arbiter"] = json!("newcomer");
+    // The admission takes effect two blocks after the vote, which is the control.
+    for _ in 0..3 {
+        let request = json!({"offer": offer, "account": signer().address()});
+        let review: AgreementReview = homes.market.call("pervade_draftAgreement", request).await;
+        assert!(review.awaited.iter().any(|it| it.member.as_deref() == Some("newcomer")), "{:?}", review.awaited);
+        fixture.wait(1);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
