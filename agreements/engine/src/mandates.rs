@@ -10,7 +10,6 @@ use crate::{
 use alloy_primitives::{Address, FixedBytes, I256, U256};
 use pervade_contracts::{
     IGovernance,
-    addresses::GOVERNANCE_ADDRESS,
     agreements::{IAgreements, Mandate, Offer},
 };
 use pervade_rpc_types::{ColleagueMandate, Mandates, MandatesQuery, sentence};
@@ -121,7 +120,7 @@ pub(crate) fn invoices_for(engine: &Agreements, party: Address, account: Address
 
 fn member(engine: &Agreements, account: Address) -> Result<Option<IGovernance::Member>> {
     let Some(id) = Membership::of(engine, account)?.member else { return Ok(None) };
-    Head::new(engine)?.call(GOVERNANCE_ADDRESS, &IGovernance::memberCall { memberId: id }).map(Some)
+    Head::new(engine)?.member(id).map(Some)
 }
 
 /// Returns the admin of an account's member if that has given the account a mandate, and otherwise the account.

@@ -3,11 +3,7 @@ use crate::{Agreements, Membership, error::Result, record::Head};
 use alloy_primitives::Address;
 use alloy_sol_types::sol;
 use pervade_billing::sources::device_of;
-use pervade_contracts::{
-    IGovernance,
-    addresses::GOVERNANCE_ADDRESS,
-    agreements::{Offer, Source},
-};
+use pervade_contracts::agreements::{Offer, Source};
 use pervade_evm_ext::{mapping, things};
 use pervade_history::private::PrivateView;
 use pervade_rpc_types::{NamedAccount, Part, Sentence};
@@ -73,7 +69,7 @@ pub(crate) fn member_of(engine: &Agreements, account: Address) -> Result<u32> {
 pub(crate) fn named(engine: &Agreements, address: Address) -> Result<NamedAccount> {
     let member = match member_of(engine, address)? {
         0 => None,
-        id => Some(Head::new(engine)?.call(GOVERNANCE_ADDRESS, &IGovernance::memberCall { memberId: id })?.name),
+        id => Some(Head::new(engine)?.member(id)?.name),
     };
     Ok(NamedAccount { address, member })
 }

@@ -329,7 +329,7 @@ impl Chain for Registry<'_> {
         let head = Head::new(self.engine)?;
         Ok(match head.call(GOVERNANCE_ADDRESS, &IGovernance::memberNamedCall { name: name.into() })? {
             0 => None,
-            id => Some(head.call(GOVERNANCE_ADDRESS, &IGovernance::memberCall { memberId: id })?.admin),
+            id => Some(head.member(id)?.admin),
         })
     }
 

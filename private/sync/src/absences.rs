@@ -1,7 +1,9 @@
 //! Compares the files of a private store with the chain.
 //!
 //! A data directory records neither the node's member nor its progress in fetching, so no absence proves a loss.
-use pervade_chainspec::ChainSpec;
+use crate::chain::call_view;
+use pervade_chainspec::{ChainSpec, params::GOVERNANCE_ADDRESS};
+use pervade_contracts::IGovernance::memberCall;
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_store::{Commitment, Inventory};
 use pervade_storage::{Storage, StorageError};
@@ -20,7 +22,7 @@ pub fn describe_absences(
     let view = storage.latest_view();
     let number = view.number();
     let time = storage.header(number)?.map_or(0, |header| header.timestamp);
-    let mut state = PrivateState::new(spec, view, number, time);
+    let mut state = PrivateState::new(spec, view.clone(), number, time);
 
     let mut warnings = Vec::new();
     let mut unknown = Vec::new();
@@ -68,7 +70,9 @@ pub fn describe_absences(
         }
     }
 
-    for (owner, streams) in undefined {
+    for (id, streams) in undefined {
+        let member = call_view(spec, storage, &view, GOVERNANCE_ADDRESS, &memberCall { memberId: id });
+        let owner = member.ok().flatten().map_or_else(|| id.to_string(), |member| member.name);
         warnings.push(format!(
             "the definitions of private streams {} are absent; that is normal unless this is a node of member {owner}",
             list(&streams)

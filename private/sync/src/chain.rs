@@ -26,6 +26,32 @@ pub(crate) const fn all_end_before(batch: &BatchHeader, max_lead_seconds: u64, t
     Period { from_ms: time.saturating_mul(1_000), to_ms: u64::MAX }.is_after_block(batch.blockTime, max_lead_seconds)
 }
 
+/// Calls a view of a precompile. Returns `None` if it fails.
+pub(crate) fn call_view<C: SolCall>(
+    spec: &ChainSpec,
+    storage: &Storage,
+    view: &StateView,
+    to: Address,
+    call: &C,
+) -> Result<Option<C::Return>> {
+    let number = view.number();
+    let header = storage.header(number)?.ok_or(StorageError::UnknownBlock { number })?;
+    let environment = CallEnvironment {
+        spec,
+        view,
+        header: &header,
+        block_overrides: Default::default(),
+        state_overrides: Default::default(),
+        gas_max: VIEW_GAS_MAX,
+        time_max: VIEW_TIME_MAX,
+    };
+    let request = CallRequest { to: Some(to), input: call.abi_encode().into(), ..CallRequest::default() };
+    Ok(match pervade_evm_ext::call(&environment, &request).map(|result| result.outcome) {
+        Ok(CallOutcome::Success { output }) => C::abi_decode_returns(&output).ok(),
+        _ => None,
+    })
+}
+
 /// The state after the latest block.
 pub(crate) struct Head<'a> {
     pub(crate) number: u64,
@@ -81,22 +107,8 @@ impl<'a> Head<'a> {
 
     /// Returns whether a stream's owner has named a reader's member for its device.
     fn has_grant(&self, stream: B256, reader: &Reader) -> Result<bool> {
-        let header = self.storage.header(self.number)?.ok_or(StorageError::UnknownBlock { number: self.number })?;
-        let environment = CallEnvironment {
-            spec: self.spec,
-            view: &self.view,
-            header: &header,
-            block_overrides: Default::default(),
-            state_overrides: Default::default(),
-            gas_max: VIEW_GAS_MAX,
-            time_max: VIEW_TIME_MAX,
-        };
-        let input = readerOfCall { stream, member: reader.member, device: reader.device }.abi_encode().into();
-        let request = CallRequest { to: Some(THINGS_ADDRESS), input, ..CallRequest::default() };
-        let grant = match pervade_evm_ext::call(&environment, &request).map(|result| result.outcome) {
-            Ok(CallOutcome::Success { output }) => readerOfCall::abi_decode_returns(&output).ok(),
-            _ => None,
-        };
+        let call = readerOfCall { stream, member: reader.member, device: reader.device };
+        let grant = call_view(self.spec, self.storage, &self.view, THINGS_ADDRESS, &call)?;
         let unreadable = || PrivateError::Rejected(format!("failed to read the grants of stream {stream}"));
         grant.map(|grant| grant.fromTime < grant.toTime).ok_or_else(unreadable)
     }

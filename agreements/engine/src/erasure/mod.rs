@@ -70,6 +70,11 @@ impl Agreements {
         if agreement.state.phase == Phase::Active || agreement.time <= needed_until {
             return Ok(());
         }
+        // The other party reviews an amendment against the whole records, and fetches its items only if they are unchanged.
+        if agreement.pending.iter().any(|it| !it.has_expired(agreement.time) && it.applies_to(&agreement)) {
+            return Ok(());
+        }
+
         let mut days = ErasedDays::default();
         erased_streams.iter().for_each(|(stream, tombstones)| days.add(*stream, tombstones, end));
 

@@ -6,14 +6,18 @@ use crate::{
     pauses::Pauses,
 };
 use alloy_consensus::Header;
-use alloy_primitives::{Address, keccak256};
+use alloy_primitives::{Address, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent};
 use pervade_billing::Terms;
-use pervade_chainspec::{ChainSpec, Rules};
-use pervade_contracts::agreements::{
-    AGREEMENTS_ADDRESS,
-    IAgreements::{Offered, agreementOfCall},
-    Offer,
+use pervade_chainspec::{ChainSpec, Rules, params::ENACTMENT_DELAY_BLOCKS};
+use pervade_contracts::{
+    IGovernance,
+    addresses::GOVERNANCE_ADDRESS,
+    agreements::{
+        AGREEMENTS_ADDRESS,
+        IAgreements::{Offered, agreementOfCall},
+        Offer,
+    },
 };
 use pervade_evm_ext::{BlockOverrides, CallEnvironment, CallOutcome, CallRequest, StateOverrides, upgrades};
 use pervade_history::HistoryError;
@@ -59,11 +63,21 @@ impl<'a> Head<'a> {
 
     /// Runs a call without keeping its effects.
     pub(crate) fn outcome<C: SolCall>(&self, to: Address, call: &C, gas_max: u64) -> Result<CallOutcome> {
+        self.outcome_in(BlockOverrides::default(), to, call, gas_max)
+    }
+
+    fn outcome_in<C: SolCall>(
+        &self,
+        block_overrides: BlockOverrides,
+        to: Address,
+        call: &C,
+        gas_max: u64,
+    ) -> Result<CallOutcome> {
         let environment = CallEnvironment {
             spec: self.engine.spec(),
             view: &self.view,
             header: &self.header,
-            block_overrides: BlockOverrides::default(),
+            block_overrides,
             state_overrides: StateOverrides::default(),
             gas_max,
             time_max: VIEW_TIME_MAX,
@@ -95,6 +109,22 @@ impl<'a> Head<'a> {
             }
         };
         C::abi_decode_returns(&output).map_err(|_| failed())
+    }
+
+    /// Returns a member. Its name and its accounts lead to its ID as soon as the vote has passed, so this also finds one
+    /// whose admission has yet to take effect.
+    pub(crate) fn member(&self, id: u32) -> Result<IGovernance::Member> {
+        let call = IGovernance::memberCall { memberId: id };
+        self.call(GOVERNANCE_ADDRESS, &call).or_else(|error| {
+            let number = Some(U256::from(self.header.number + ENACTMENT_DELAY_BLOCKS));
+            let settled = BlockOverrides { number, ..BlockOverrides::default() };
+            match self.outcome_in(settled, GOVERNANCE_ADDRESS, &call, VIEW_GAS_MAX)? {
+                CallOutcome::Success { output } => {
+                    IGovernance::memberCall::abi_decode_returns(&output).map_err(internal)
+                }
+                _ => Err(error),
+            }
+        })
     }
 }
 

@@ -26,21 +26,47 @@ use pervade_contracts::{
     agreements::{Item, Offer, Source},
 };
 use pervade_readings::series::{Reason, Series};
-use pervade_rpc_types::{Part, ReviewedMapping, sentence};
+use pervade_rpc_types::{Part, ReviewedMapping, Sentence, sentence};
 use pervade_semantics::{Property, ValueKind};
 use serde_json::json;
-use std::{collections::BTreeSet, slice};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice,
+};
 
 /// The most mappings of an offer that a review shows. It refuses an offer with more.
 const MAPPINGS_MAX: usize = 64;
 /// The most sentences on trust. The findings cover all further sources.
 const TRUST_SENTENCES_MAX: usize = 32;
+/// The most unsigned devices that one sentence names.
+const NAMED_DEVICES_MAX: usize = 4;
 
 /// What decides who can falsify or withhold a source: the owner, the gateways, and whether it is unsigned.
 type Origin = (Address, Vec<Address>, bool);
 
 fn origin(source: &Source, device: &Device) -> Origin {
     (device.owner, device.gateways.clone(), source.key.is_empty())
+}
+
+/// The sources with one [`Origin`], for which the first one stands.
+struct Alike<'a> {
+    source: &'a Source,
+    device: Device,
+    is_counter: bool,
+    /// Whether an amendment makes them less trustworthy.
+    is_worse: bool,
+    /// The names of their devices, in the order of the items.
+    names: Vec<Sentence>,
+    listed: BTreeSet<B256>,
+}
+
+impl Alike<'_> {
+    /// Names the first devices, and counts the others.
+    fn devices(&self) -> Sentence {
+        let (named, rest) = self.names.split_at(self.names.len().min(NAMED_DEVICES_MAX));
+        let named = Sentence::join(named.iter().cloned(), ", ");
+        if rest.is_empty() { named } else { sentence!("{} and {} more", named, say::count(rest.len())) }
+    }
 }
 
 /// Checks the sources of the items with some indexes, at all times.
@@ -51,7 +77,8 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
     let kind = template.as_ref().and_then(|it| it.kind);
     let rules = |it: &Offer| (it.money.gapBearer, it.referee, it.payees.len());
     let has_same_rules = replaced.is_some_and(|it| rules(it.offer) == rules(offer));
-    let mut origins = BTreeSet::new();
+    let mut origins = BTreeMap::new();
+    let mut groups = Vec::new();
     let mut unreadable = BTreeSet::new();
     let mut devices = vec![Vec::new(); annex.items.len()];
     for index in scope.iter().copied() {
@@ -86,9 +113,23 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
             let is_familiar = is_familiar(review, index, place, source, &device)?;
             let is_worse = is_new && !is_familiar;
             let is_agreed = is_familiar && has_same_rules;
-            if !is_agreed && origins.insert((origin(source, &device), is_counter, is_worse)) {
-                trust(review, source, &device, is_worse)?;
-                custody(review, &device, is_counter)?;
+            if !is_agreed {
+                let group = *origins.entry((origin(source, &device), is_counter, is_worse)).or_insert_with(|| {
+                    let device = device.clone();
+                    groups.push(Alike {
+                        source,
+                        device,
+                        is_counter,
+                        is_worse,
+                        names: Vec::new(),
+                        listed: BTreeSet::new(),
+                    });
+                    groups.len() - 1
+                });
+                let alike = &mut groups[group];
+                if alike.listed.insert(device_of(source)) {
+                    alike.names.push(device_name(&device));
+                }
             }
             if device.id.is_none() && unreadable.insert((device.owner, is_new)) {
                 doubt_unreadable(review, &device)?;
@@ -98,6 +139,10 @@ pub(super) fn check(review: &mut Review<'_>, scope: &[usize]) -> Result<(), Offe
         if let Some(schema) = template.as_ref().filter(|_| kind == Some(TemplateKind::ColdChain)) {
             delivery(review, schema, &Item { sources: latest_sources(item), ..item.clone() })?;
         }
+    }
+    for alike in &groups {
+        trust(review, alike)?;
+        custody(review, &alike.device, alike.is_counter)?;
     }
     review.result.sections.extend(roster(annex, &devices).filter(|_| replaced.is_none()));
     check_sharing(review)
@@ -423,15 +468,17 @@ fn risk_of_gaps(review: &Review<'_>) -> Risk {
     review.in_production(bearing_party(review.proposal.offer).map_or(Risk::Parties, Risk::Account))
 }
 
-fn trust(review: &mut Review<'_>, source: &Source, device: &Device, is_worse: bool) -> Result<(), OfferError> {
+fn trust(review: &mut Review<'_>, alike: &Alike<'_>) -> Result<(), OfferError> {
+    let Alike { source, device, is_worse, .. } = alike;
     let name = device_name(device);
+    let all = alike.devices();
     let owner = account_name(review.chain, device.owner)?;
     let is_signed = !source.key.is_empty();
     if review.result.trust.len() < TRUST_SENTENCES_MAX {
         review.result.add_trust(if is_signed {
             sentence!("Both sides trust that {} measures truly, and that its owner {} cannot use its key.", name, owner)
         } else {
-            sentence!("Both sides trust {} and its gateways to report the unsigned readings of {} truly.", owner, name)
+            sentence!("Both sides trust {} and its gateways to report the unsigned readings of {} truly.", owner, all)
         });
     }
 
@@ -451,9 +498,11 @@ fn trust(review: &mut Review<'_>, source: &Source, device: &Device, is_worse: bo
             let message = sentence!(
                 "The {} can invent the readings of {}. Pin a key, or use a third member's device.",
                 role,
-                name
+                all
             );
-            review.findings.add_graded("unsigned-source", side.other, &message, is_worse.into(), &message);
+            // An amendment that adds a device like the others causes no new finding.
+            let subject = format!("{role} {name}");
+            review.findings.add_graded("unsigned-source", side.other, &subject, (*is_worse).into(), &message);
         }
     }
     Ok(())

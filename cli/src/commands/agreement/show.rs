@@ -69,7 +69,17 @@ impl BillChoice {
     pub(super) async fn query(&self, node: &Remote, agreement: u64) -> Result<BillQuery, CliError> {
         let mut query = BillQuery { agreement, period: self.period, item: self.item, ..Default::default() };
         if let Some(device) = &self.device {
-            query.device = Some(names::find_readable(node, device).await?);
+            // An erasure removes a private device's ID together with its last message.
+            let explain = |error: CliError| {
+                if !error.to_string().ends_with(&format!("no thing with the ID {device} is registered")) {
+                    return error;
+                }
+                node.error(format!(
+                    "the node knows no device {device}, so it is mistyped or its readings are erased. An erased \
+                     device's bill has no proof, but `pervade agreement bill` shows it with --item"
+                ))
+            };
+            query.device = Some(names::find_readable(node, device).await.map_err(explain)?);
         }
         Ok(query)
     }

@@ -13,6 +13,7 @@ use pervade_contracts::{
     IPrivateStreams, Rules,
     private::{DAY_SECONDS, day_of},
 };
+use pervade_rpc_types::{AgreementFilter, AgreementPage, AgreementStatus};
 use pervade_things::format_time;
 use serde_json::json;
 
@@ -23,6 +24,9 @@ const KEPT_BY_AGREEMENTS: [&str; 2] = [
     "what invoices show: an agreement's title, order reference, companies and reasons for corrections, even if they \
      name a device, and each bill's lines with their quantities",
 ];
+
+/// The most agreements that an erasure names as holding it back.
+const HOLDERS_MAX: u32 = 8;
 
 /// Arguments of `pervade private erase`.
 #[derive(Debug, Args)]
@@ -131,8 +135,24 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     }
     if event.is_none_or(|(tombstone,)| tombstone.sparesHolds) {
         print_field("pending", "the readings that agreements cover stay until those end; see `pervade agreement list`");
+        print_holders(&account, if call.device.is_zero() { call.stream } else { call.device }).await;
     }
     Ok(())
+}
+
+/// Names the active agreements on a device or a stream. The erasure has happened, so a node without the list is no error.
+async fn print_holders(account: &Account, device: B256) {
+    let status = Some(AgreementStatus::Active);
+    let filter = AgreementFilter { device: Some(device), status, limit: Some(HOLDERS_MAX), ..Default::default() };
+    let Ok(page) = account.node.call::<AgreementPage>("pervade_getAgreements", json!([filter])).await else { return };
+    for it in &page.agreements {
+        let [start, end] = [it.start, it.end].map(format_time);
+        let holder = format!("agreement {} covers {start} to {end}, until its last period is settled", it.id);
+        print_field("pending", &holder);
+    }
+    if page.next.is_some() {
+        print_field("pending", &format!("{} agreements cover them in all", page.count));
+    }
 }
 
 pub(super) async fn set_retention(args: &RetentionArgs) -> Result<(), CliError> {

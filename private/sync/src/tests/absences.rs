@@ -32,6 +32,7 @@ fn check_warns_of_data_that_only_the_chain_shows_to_be_absent() {
     assert!(warnings().contains("batches 1 to 2 "));
     fs::remove_dir_all(copy.join("definitions")).unwrap();
     assert!(warnings().contains("the definitions of"));
+    assert!(warnings().contains(&format!("a node of member member{OWNER}")), "{}", warnings());
     fs::remove_dir_all(&copy).unwrap();
     assert!(warnings().starts_with(&format!("private streams {} are absent", network.stream)));
 }

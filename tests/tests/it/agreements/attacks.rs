@@ -58,6 +58,7 @@ async fn deny(market: &Market) -> eyre::Result<()> {
     let denied = Deal::agree([south, retailer], closing(truck.shipment("2000.00"))).await?;
     let erased = south.run(&format!("private erase {} --yes", truck.id)).await?;
     ensure!(erased.contains("pending"), "{erased}");
+    ensure!(erased.matches("UTC, until its last period is settled").count() == 2, "{erased}");
     admitted.answer(south, 0, None).await?;
     denied.answer(south, 0, Some(PRICE)).await?;
     admitted.expect(&[FREIGHT], Decider::Parties).await?;

@@ -1,7 +1,7 @@
 //! The defaults and findings that depend on the kind of meter and on its load.
 use super::{NOW, World, bundled, document, messages, objections};
 use crate::offer::Report;
-use alloy_primitives::B256;
+use alloy_primitives::{B256, keccak256};
 use pervade_readings::series::Reading;
 use serde_json::json;
 
@@ -162,5 +162,19 @@ fn an_export_that_is_charged_like_the_import_is_pointed_out() {
         let changes = json!({"sources": sources, "parameters.registers": [register(1, false), export]});
         let review = World::brief("metered").with(changes).offered_by("seller");
         assert_eq!(messages(&review, "false-assumption").contains("set isCredit"), is_noted, "{review:#?}");
+    }
+}
+
+#[test]
+fn the_finding_on_unsigned_meters_covers_all_of_them() {
+    for (count, rest) in [(1, ""), (4, ""), (20, " and 16 more")] {
+        let ids = Vec::from_iter((0..count).map(|index| format!("m{index}")));
+        let items = Vec::from_iter(ids.iter().map(|id| json!({"device": id})));
+        let changes = json!({"sources": [{"property": "ActiveEnergy", "trust": "gateway"}], "items": items});
+        let world = World::brief("metered").with(changes);
+        // This registry names a device by the hash of its ID.
+        let named = Vec::from_iter(ids.iter().take(4).map(|id| keccak256(id).to_string())).join(", ");
+        let found = messages(&world.offered_by("seller"), "unsigned-source");
+        assert!(found.contains(&format!("can invent the readings of {named}{rest}.")), "{found}");
     }
 }

@@ -93,3 +93,32 @@ async fn erasure_reaches_an_ended_agreements_item_and_bill_but_not_its_invoice_o
     market.amend(id, json!({"corrects": 0, "amount": "-0.01", "reason": "Goodwill"})).await;
     assert_eq!(market.get(id).state.version, 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasure_of_an_agreements_records_waits_for_a_pending_correction() {
+    let mut market = Market::new(OWNER, FUTURE).await;
+    market.details = described("Flats", "PO-1");
+    let id = market.agree(PRIVATE, &[1], |offer| offer.timing.boundaries.truncate(2)).await;
+    let engine = market.fixture.node.rpc.agreements.clone();
+    market.wait_until(61);
+    market.deliver(1, [2, 5]).await;
+    let evaluation = market.evaluate(id, Default::default()).unwrap();
+    engine.store(&market.get(id), &evaluation).unwrap();
+    market.state(id, &evaluation).await;
+
+    market.fixture.erase(Some(1), (FUTURE / DAY_SECONDS) as u32).await;
+    market.fixture.wait(31 * DAY_SECONDS);
+    market.propose(&signer(), id, json!({"corrects": 0, "amount": "-0.01", "reason": "Goodwill"})).await;
+    let hash = market.get(id).hash;
+    let whole = private_records(&market, hash);
+    let stays_whole = || {
+        let stored = [AgreementRecord::Items, AgreementRecord::Bills(evaluation.statement.bills)];
+        engine.erase_records(hash, &stored).unwrap();
+        private_records(&market, hash) == whole
+    };
+    assert!(stays_whole());
+
+    let expiry = market.get(id).pending[0].offer.timing.expiry;
+    market.fixture.wait(expiry + 1 - market.fixture.now_ms() / 1_000);
+    assert!(!stays_whole());
+}

@@ -4,6 +4,7 @@ mod corrected;
 mod erasure;
 mod invoices;
 mod life_cycle;
+mod lists;
 mod market;
 mod payable;
 mod proofs;
