@@ -85,7 +85,7 @@ async fn last_commitment(chain: &Chain, stream: B256, accounts: &[Address]) -> R
             return Ok(LastCommitment::In { block: log.block_number.to() });
         }
         if page.next.is_none() {
-            return Ok(LastCommitment::NoneSince { block: page.pruned_before.unwrap_or_default().to() });
+            return Ok(LastCommitment::NoneSince { block: page.pruned_before.map_or(1, |first| first.to()) });
         }
         filter["cursor"] = json!(page.next);
     }
