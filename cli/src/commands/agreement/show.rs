@@ -71,7 +71,8 @@ impl BillChoice {
         if let Some(device) = &self.device {
             // An erasure removes a private device's ID together with its last message.
             let explain = |error: CliError| {
-                if !error.to_string().ends_with(&format!("no thing with the ID {device} is registered")) {
+                let unknown = format!("no thing with the ID {device} is registered");
+                if !matches!(&error, CliError::Remote { reason, .. } if *reason == unknown) {
                     return error;
                 }
                 node.error(format!(
