@@ -385,6 +385,11 @@ impl SubscriptionSink {
         async move { messages.reserve_owned().await.map_err(|_| Failure::unreachable("subscription was dropped")) }
     }
 
+    /// Returns room for one message, unless [`Self::reserve`] would wait or fail.
+    pub(crate) fn try_reserve(&self) -> Option<mpsc::OwnedPermit<Result<InboundMessage, Failure>>> {
+        self.messages.clone().try_reserve_owned().ok()
+    }
+
     /// Reports a non-fatal failure, such as an undeliverable message. The report is dropped if the channel is full.
     pub(crate) fn report_error(&self, failure: Failure) {
         let _ = self.messages.try_send(Err(Failure { transient: true, ..failure }));
@@ -468,14 +473,22 @@ impl AckWindow {
     /// Waits for the next settlement. This method is cancel safe.
     pub async fn settled(&mut self) -> Settlement {
         match self.receiver.recv().await {
-            Some(settlement) => {
-                self.outstanding = self.outstanding.saturating_sub(1);
-                self.bytes = self.bytes.saturating_sub(settlement.bytes);
-                settlement
-            }
+            Some(settlement) => self.release(settlement),
             // This is unreachable because the window holds a sender itself.
             None => std::future::pending().await,
         }
+    }
+
+    /// Returns the next settlement if there is one. Polling [`Self::settled`] would instead end with the task's budget.
+    pub(crate) fn try_settled(&mut self) -> Option<Settlement> {
+        let settlement = self.receiver.try_recv().ok()?;
+        Some(self.release(settlement))
+    }
+
+    fn release(&mut self, settlement: Settlement) -> Settlement {
+        self.outstanding = self.outstanding.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(settlement.bytes);
+        settlement
     }
 }
 

@@ -3,10 +3,10 @@
 //! A checkpoint takes several commits, so that it needs little free space. It can be interrupted after any of them,
 //! because replaying the log sets every changed row again. Its last commit invalidates the log.
 use super::{
-    FORMAT, JournalError, JournaledMessage, Table,
+    FORMAT, JournalError, JournaledMessage, Row, Table,
     log::Change,
+    recent::RecentEntries,
     table::{Difference, LayeredTable},
-    transaction::index_rows,
 };
 use pervade_formats::check_version;
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction};
@@ -23,6 +23,8 @@ pub(super) fn definition(name: &str) -> TableDefinition<'_, &'static [u8], &'sta
 /// The current contents of all tables.
 pub(super) struct Tables {
     pub(super) by_name: BTreeMap<String, LayeredTable>,
+    /// The entries since the checkpoint. The tables of entries and their indexes have only the earlier ones.
+    pub(super) recent: RecentEntries,
     database: Database,
 }
 
@@ -47,7 +49,7 @@ impl Tables {
         for table in snapshot.list_tables()? {
             by_name.insert(table.name().to_owned(), LayeredTable::new(snapshot.open_table(definition(table.name()))?)?);
         }
-        Ok((Self { by_name, database }, salt))
+        Ok((Self { by_name, recent: RecentEntries::default(), database }, salt))
     }
 
     /// Applies a change. Returns whether the row existed.
@@ -58,10 +60,33 @@ impl Tables {
         }
     }
 
-    /// Inserts or deletes the index rows of an entry. They follow from the entry, so the log omits them.
-    pub(super) fn index(&mut self, entry: &JournaledMessage, exists: bool) -> Result<(), JournalError> {
-        let value = exists.then_some([].as_slice());
-        index_rows(entry).try_for_each(|(Table(table), key)| self.apply(Change { table, key: &key, value }).map(drop))
+    /// Returns an entry that is in the database.
+    pub(super) fn stored_entry(&self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
+        let Some(table) = self.by_name.get(Table::MESSAGES.0) else { return Ok(None) };
+        table.get(&number.to_be_bytes())?.map(|encoded| JournaledMessage::decode(number, &encoded)).transpose()
+    }
+
+    /// Returns whether the database has entries that have not been removed.
+    pub(super) fn has_stored_entries(&self) -> bool {
+        self.by_name.get(Table::MESSAGES.0).is_some_and(|table| table.count() > 0)
+    }
+
+    /// Removes an entry. Returns it, unless it was removed before.
+    pub(super) fn remove_entry(&mut self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
+        if let Some(entry) = self.recent.remove(number) {
+            return Ok(Some(entry));
+        }
+        let Some(entry) = self.stored_entry(number)? else { return Ok(None) };
+        self.delete_rows(&entry)?;
+        Ok(Some(entry))
+    }
+
+    /// Deletes the rows of an entry. Its index rows follow from it, so the log omits them.
+    fn delete_rows(&mut self, entry: &JournaledMessage) -> Result<(), JournalError> {
+        for (Table(table), key) in entry.index_keys().chain([(Table::MESSAGES, entry.number.to_be_bytes().into())]) {
+            self.apply(Change { table, key: &key, value: None })?;
+        }
+        Ok(())
     }
 
     /// Applies the encoded changes of a chunk of the log.
@@ -72,27 +97,28 @@ impl Tables {
         Ok(())
     }
 
-    /// Applies a change from the log, together with the index rows that it implies.
-    pub(super) fn replay(&mut self, change: Change<'_>) -> Result<(), JournalError> {
-        if change.table == Table::MESSAGES.0 {
-            let number = change.key.try_into().map(u64::from_be_bytes).map_err(|_| JournalError::Corrupt("log"))?;
-            let stored = self.by_name.get(change.table).map_or(Ok(None), |table| table.get(change.key))?;
-            if let Some(encoded) = change.value.or(stored.as_deref()) {
-                let entry = JournaledMessage::decode(number, encoded)?;
-                self.index(&entry, change.value.is_some())?;
-            }
+    /// Applies a change from the log.
+    fn replay(&mut self, change: Change<'_>) -> Result<(), JournalError> {
+        if change.table != Table::MESSAGES.0 {
+            return self.apply(change).map(drop);
         }
-        self.apply(change).map(drop)
+        let number = change.key.try_into().map(u64::from_be_bytes).map_err(|_| JournalError::Corrupt("log"))?;
+        let Some(encoded) = change.value else { return self.remove_entry(number).map(drop) };
+        let entry = JournaledMessage::decode(number, encoded)?;
+        // An interrupted checkpoint may have stored some of its rows.
+        self.delete_rows(&entry)?;
+        self.recent.insert(entry);
+        Ok(())
     }
 
     /// Returns the memory of the changes since the checkpoint.
     pub(super) fn changed_bytes(&self) -> usize {
-        self.by_name.values().map(|table| table.bytes).sum()
+        self.recent.bytes() + self.by_name.values().map(|table| table.bytes).sum::<usize>()
     }
 
     /// Writes the changes to the database, `changes_max` in each commit. All of them must be durable in the log.
     pub(super) fn checkpoint(self, changes_max: usize) -> Result<Database, JournalError> {
-        let Self { by_name, database } = self;
+        let Self { by_name, recent, database } = self;
         // This ends the snapshot, which would keep freed pages from being reused.
         let mut differences: Vec<(String, Difference)> =
             by_name.into_iter().map(|(name, table)| (name, table.difference)).collect();
@@ -100,23 +126,25 @@ impl Tables {
         differences.sort_by_key(|(name, _)| name == Table::MESSAGES.0);
         // Deletions come first, because they make room on a full disk.
         let deletions = differences.iter().flat_map(|(name, one)| {
-            one.hidden.iter().map(move |(start, end)| (name, start.as_slice(), Edit::DeleteUntil(end.as_deref())))
+            one.hidden.iter().map(move |(start, end)| (name.as_str(), Edit::Delete { start, end: end.as_deref() }))
         });
         let insertions = differences.iter().flat_map(|(name, one)| {
-            one.added.iter().map(move |(key, value)| (name, key.as_slice(), Edit::Insert(value)))
+            let rows = one.added.iter().map(|(key, value)| Row { key: key.to_vec(), value: value.to_vec() });
+            rows.map(move |row| (name.as_str(), Edit::Insert(row)))
         });
-        let mut edits = deletions.chain(insertions).peekable();
+        let entries = recent.rows().map(|(Table(name), row)| (name, Edit::Insert(row)));
+        let mut edits = deletions.chain(insertions).chain(entries).peekable();
         loop {
             let transaction = database.begin_write()?;
             let part = Vec::from_iter(edits.by_ref().take(changes_max));
             for of_table in part.chunk_by(|first, second| first.0 == second.0) {
-                let Some((name, ..)) = of_table.first() else { continue };
+                let Some((name, _)) = of_table.first() else { continue };
                 let mut table = transaction.open_table(definition(name))?;
-                for (_, key, edit) in of_table {
-                    match *edit {
-                        Edit::Insert(value) => drop(table.insert(*key, value)?),
-                        Edit::DeleteUntil(end) => {
-                            let run = (Bound::Included(*key), end.map_or(Bound::Unbounded, Bound::Excluded));
+                for (_, edit) in of_table {
+                    match edit {
+                        Edit::Insert(row) => drop(table.insert(row.key.as_slice(), row.value.as_slice())?),
+                        Edit::Delete { start, end } => {
+                            let run = (Bound::Included(*start), end.map_or(Bound::Unbounded, Bound::Excluded));
                             table.retain_in(run, |_, _| false)?;
                         }
                     }
@@ -130,10 +158,13 @@ impl Tables {
     }
 }
 
-#[derive(Clone, Copy)]
 enum Edit<'a> {
-    Insert(&'a [u8]),
-    DeleteUntil(Option<&'a [u8]>),
+    Insert(Row),
+    /// Deletes the rows from `start` up to `end`, or to the end of the table.
+    Delete {
+        start: &'a [u8],
+        end: Option<&'a [u8]>,
+    },
 }
 
 /// Commits a transaction with a new salt, and returns that.

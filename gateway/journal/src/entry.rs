@@ -1,9 +1,9 @@
 //! The messages in the journal and their encoding.
-use super::JournalError;
+use super::{JournalError, Table};
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_bindings::{Tenant, Variables};
 use prost::Message;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The bytes that an entry is charged in addition to its encoding, for its keys and index rows.
 pub(super) const INDEX_BYTES: u64 = 96;
@@ -53,8 +53,8 @@ pub struct JournaledMessage {
     pub feed: u32,
     /// The thing that the topic belongs to: the source, or an instance of it.
     pub thing: B256,
-    /// The device, if the source is a fleet or a private stream.
-    pub device: Option<FleetDevice>,
+    /// The device, if the source is a fleet or a private stream. Its messages can share it.
+    pub device: Option<Arc<FleetDevice>>,
     /// The mapping that decodes the payload, or zero if there is none.
     pub mapping: B256,
     /// The body of the message.
@@ -79,8 +79,10 @@ pub struct JournaledMessage {
 }
 
 /// The Protocol Buffers encoding of a [`JournaledMessage`]. Fields with their usual value are left out.
+///
+/// [`JournaledMessage::write`] produces the same bytes without copying the fields into a record first.
 #[derive(Message)]
-struct EntryRecord {
+pub(super) struct EntryRecord {
     #[prost(bool, tag = "1")]
     is_signed: bool,
     /// Empty for [`Tenant::Anyone`].
@@ -102,8 +104,9 @@ struct EntryRecord {
     /// Empty for zero.
     #[prost(bytes = "bytes", tag = "8")]
     mapping: bytes::Bytes,
-    #[prost(bytes = "bytes", tag = "9")]
-    payload: bytes::Bytes,
+    /// A copy of its own, so that an entry in memory does not keep its whole encoding alive.
+    #[prost(bytes = "vec", tag = "9")]
+    payload: Vec<u8>,
     #[prost(fixed64, tag = "10")]
     arrived_at_ms: u64,
     #[prost(fixed64, tag = "11")]
@@ -130,7 +133,7 @@ impl JournaledMessage {
             kind: EntryKind::Private,
             tenant,
             source,
-            device: Some(FleetDevice { id, variables: Vec::new() }),
+            device: Some(Arc::new(FleetDevice { id, variables: Vec::new() })),
             mapping: message.mapping,
             payload: message.payload,
             signature: message.signature,
@@ -144,34 +147,70 @@ impl JournaledMessage {
         self.source.concat_const(self.feed.to_be_bytes().into())
     }
 
+    /// Returns the keys under which the database indexes the entry.
+    pub(super) fn index_keys(&self) -> impl Iterator<Item = (Table, Vec<u8>)> + use<> {
+        let by_source = (Table::BY_SOURCE, source_key(self.kind, self.source, self.number));
+        let by_thing = || (Table::BY_THING, thing_key(self.thing, self.number));
+        [by_source].into_iter().chain((self.kind == EntryKind::Unsigned).then(by_thing))
+    }
+
+    /// Returns the bytes that the entry takes from its tenant's share.
+    pub(super) fn charged_bytes(&self) -> u64 {
+        (self.encoded_len() as u64).saturating_add(INDEX_BYTES)
+    }
+
+    pub(super) fn encoded_len(&self) -> usize {
+        let mut length = 0;
+        self.write(|bytes| length += bytes.len());
+        length
+    }
+
     /// Encodes everything except the number, which is the entry's key.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let unless = |is_usual: bool, bytes: &[u8]| bytes::Bytes::copy_from_slice(if is_usual { &[] } else { bytes });
-        let variables = self.device.iter().flat_map(|device| &device.variables);
-        EntryRecord {
-            is_signed: self.kind == EntryKind::Signed,
-            tenant: encode_tenant(self.tenant).into(),
-            owner: unless(self.tenant == Tenant::Account(self.owner), self.owner.as_slice()),
-            source: self.source.to_vec().into(),
-            thing: unless(self.thing == self.source, self.thing.as_slice()),
-            device_id: self.device.as_ref().map(|device| device.id.clone()),
-            variables: variables.flat_map(|(name, value)| [name.clone(), value.clone()]).collect(),
-            feed: self.feed,
-            mapping: unless(self.mapping.is_zero(), self.mapping.as_slice()),
-            payload: self.payload.0.clone(),
-            arrived_at_ms: self.arrived_at_ms,
-            earliest_ms: self.earliest_ms,
-            is_retained: self.is_retained,
-            is_possible_duplicate: self.is_possible_duplicate,
-            is_unique: self.is_unique,
-            is_exclusive: self.is_exclusive,
+        let mut encoded = Vec::with_capacity(self.encoded_len());
+        self.write(|bytes| encoded.extend_from_slice(bytes));
+        encoded
+    }
+
+    /// Passes the encoding to `out` piece by piece.
+    pub(super) fn write(&self, out: impl FnMut(&[u8])) {
+        let mut fields = FieldWriter(out);
+        fields.flag(1, self.kind == EntryKind::Signed);
+        if let Tenant::Account(account) = &self.tenant {
+            fields.bytes(2, account.as_slice());
         }
-        .encode_to_vec()
+        if self.tenant != Tenant::Account(self.owner) {
+            fields.bytes(3, self.owner.as_slice());
+        }
+        fields.bytes(4, self.source.as_slice());
+        if self.thing != self.source {
+            fields.bytes(5, self.thing.as_slice());
+        }
+        if let Some(device) = &self.device {
+            fields.bytes(6, device.id.as_bytes());
+            for (name, value) in &device.variables {
+                fields.bytes(7, name.as_bytes());
+                fields.bytes(7, value.as_bytes());
+            }
+        }
+        if !self.mapping.is_zero() {
+            fields.bytes(8, self.mapping.as_slice());
+        }
+        if !self.payload.is_empty() {
+            fields.bytes(9, &self.payload);
+        }
+        fields.fixed(10, WireType::Fixed64, self.arrived_at_ms.to_le_bytes());
+        fields.fixed(11, WireType::Fixed64, self.earliest_ms.to_le_bytes());
+        fields.flag(12, self.is_retained);
+        fields.flag(13, self.is_possible_duplicate);
+        fields.fixed(14, WireType::Fixed32, self.feed.to_le_bytes());
+        fields.flag(15, self.is_unique);
+        fields.flag(16, self.is_exclusive);
     }
 
     pub(super) fn decode(number: u64, bytes: &[u8]) -> Result<Self, JournalError> {
         let decode = || {
-            // The fields share this one copy.
+            // The hashes and addresses share this one copy.
             let record = EntryRecord::decode(bytes::Bytes::copy_from_slice(bytes)).ok()?;
             let hash_or = |bytes: &[u8], usual| if bytes.is_empty() { Some(usual) } else { B256::try_from(bytes).ok() };
             let source = B256::try_from(&record.source[..]).ok()?;
@@ -186,7 +225,7 @@ impl JournaledMessage {
                 source,
                 feed: record.feed,
                 thing: hash_or(&record.thing, source)?,
-                device: record.device_id.map(|id| FleetDevice { id, variables }),
+                device: record.device_id.map(|id| Arc::new(FleetDevice { id, variables })),
                 mapping: hash_or(&record.mapping, B256::ZERO)?,
                 payload: record.payload.into(),
                 signature: Bytes::new(),
@@ -203,9 +242,53 @@ impl JournaledMessage {
     }
 }
 
-/// Returns the bytes that an encoded entry takes from its tenant's share.
-pub(super) fn charged_bytes(encoded: &[u8]) -> u64 {
-    (encoded.len() as u64).saturating_add(INDEX_BYTES)
+#[derive(Clone, Copy)]
+enum WireType {
+    Varint = 0,
+    Fixed64 = 1,
+    Delimited = 2,
+    Fixed32 = 5,
+}
+
+/// A writer of Protocol Buffers fields.
+struct FieldWriter<F>(F);
+
+impl<F: FnMut(&[u8])> FieldWriter<F> {
+    fn varint(&mut self, mut value: usize) {
+        while value >= 0x80 {
+            (self.0)(&[value as u8 | 0x80]);
+            value >>= 7;
+        }
+        (self.0)(&[value as u8]);
+    }
+
+    fn bytes(&mut self, tag: usize, bytes: &[u8]) {
+        self.varint(tag << 3 | WireType::Delimited as usize);
+        self.varint(bytes.len());
+        (self.0)(bytes);
+    }
+
+    /// Writes a value of a known length, unless it is zero.
+    fn fixed<const BYTES: usize>(&mut self, tag: usize, wire_type: WireType, value: [u8; BYTES]) {
+        if value != [0; BYTES] {
+            self.varint(tag << 3 | wire_type as usize);
+            (self.0)(&value);
+        }
+    }
+
+    fn flag(&mut self, tag: usize, is_set: bool) {
+        self.fixed(tag, WireType::Varint, [is_set.into()]);
+    }
+}
+
+/// Returns a key of [`Table::BY_SOURCE`].
+pub(super) fn source_key(kind: EntryKind, source: B256, number: u64) -> Vec<u8> {
+    [&[kind as u8], source.as_slice(), &number.to_be_bytes()].concat()
+}
+
+/// Returns a key of [`Table::BY_THING`].
+pub(super) fn thing_key(thing: B256, number: u64) -> Vec<u8> {
+    [thing.as_slice(), &number.to_be_bytes()].concat()
 }
 
 pub(super) fn encode_tenant(tenant: Tenant) -> Vec<u8> {

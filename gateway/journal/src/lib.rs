@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A commit appends one chunk to the log. The rows that have changed since the last checkpoint are also kept in memory,
-//! so a message that is published before the next one never reaches the database.
+//! so a message that is published before the next one never reaches the database. Such a message is encoded once, for
+//! the log, and is never decoded.
 //!
 //! # Invariants
 //! - One thread owns the files, so the async runtime never waits for the disk.
@@ -35,6 +36,7 @@ mod keyring;
 mod log;
 mod medium;
 mod private;
+mod recent;
 mod sealed;
 mod spans;
 mod synced_end;
@@ -281,7 +283,7 @@ impl Journal {
 
     async fn enqueue(&self, tenant: Tenant, append: Append, origin: Option<Origin>) {
         let bytes = match &append.entry {
-            Some(entry) if entry.kind != EntryKind::Private => entry::charged_bytes(&entry.encode()),
+            Some(entry) if entry.kind != EntryKind::Private => entry.charged_bytes(),
             entry => {
                 EMPTY_APPEND_BYTES + entry.as_ref().map_or(0, |one| one.payload.len() + one.signature.len()) as u64
             }

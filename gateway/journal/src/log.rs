@@ -7,7 +7,7 @@
 //!
 //! A chunk starts on a page of its own, so a torn write cannot damage an earlier one. A checkpoint chooses a new salt,
 //! which invalidates all chunks, and the file is then overwritten from its start.
-use super::{JournalError, medium::Medium, synced_end::SyncedEnd};
+use super::{JournalError, JournaledMessage, Table, medium::Medium, synced_end::SyncedEnd};
 
 /// The unit in which the log is written.
 pub(super) const PAGE_BYTES: usize = 4_096;
@@ -25,15 +25,14 @@ pub(super) struct Change<'a> {
 
 impl<'a> Change<'a> {
     pub(super) fn encode(self, out: &mut Vec<u8>) {
-        let string = |bytes: &[u8], out: &mut Vec<u8>| {
-            // A vector grows as needed.
-            let _ = prost::encode_length_delimiter(bytes.len(), out);
-            out.extend_from_slice(bytes);
-        };
-        string(self.table.as_bytes(), out);
-        string(self.key, out);
-        out.push(self.value.is_some().into());
-        self.value.into_iter().for_each(|value| string(value, out));
+        encode_head(self.table, self.key, self.value.map(<[u8]>::len), out);
+        out.extend_from_slice(self.value.unwrap_or_default());
+    }
+
+    /// Encodes the insertion of an entry.
+    pub(super) fn encode_entry(entry: &JournaledMessage, out: &mut Vec<u8>) {
+        encode_head(Table::MESSAGES.0, &entry.number.to_be_bytes(), Some(entry.encoded_len()), out);
+        entry.write(|bytes| out.extend_from_slice(bytes));
     }
 
     /// Takes a change from the front of `bytes`.
@@ -46,6 +45,20 @@ impl<'a> Change<'a> {
         let key = string(bytes)?;
         let has_value = *bytes.split_off_first().ok_or(CORRUPT)? != 0;
         Ok(Self { table, key, value: has_value.then(|| string(bytes)).transpose()? })
+    }
+}
+
+/// Encodes a change up to the bytes of its value.
+fn encode_head(table: &str, key: &[u8], value_bytes: Option<usize>, out: &mut Vec<u8>) {
+    // A vector grows as needed.
+    let length = |bytes: usize, out: &mut Vec<u8>| prost::encode_length_delimiter(bytes, out).unwrap_or_default();
+    for string in [table.as_bytes(), key] {
+        length(string.len(), out);
+        out.extend_from_slice(string);
+    }
+    out.push(value_bytes.is_some().into());
+    if let Some(bytes) = value_bytes {
+        length(bytes, out);
     }
 }
 

@@ -7,15 +7,17 @@ use std::{borrow::Cow, collections::BTreeMap, ops::Bound};
 /// The memory that a changed row takes in addition to its bytes.
 const ROW_BYTES: usize = 96;
 
-/// A key that lies in the tree's nodes, so that a search follows no pointers. The keys of a message's rows all fit.
-type Key = SmallVec<[u8; 48]>;
+/// A key that lies in the tree's nodes, so that a search follows no pointers. Those of the publisher's rows fit.
+type Key = SmallVec<[u8; 40]>;
+/// A value that needs no allocation if it is short, as that of the publisher's row for each message is.
+type Value = SmallVec<[u8; 16]>;
 
 pub(super) type StoredTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 /// The difference between a table and its checkpoint. A row that is added and deleted in between leaves no trace.
 #[derive(Default)]
 pub(super) struct Difference {
-    pub(super) added: BTreeMap<Key, Vec<u8>>,
+    pub(super) added: BTreeMap<Key, Value>,
     /// The runs of stored rows that were deleted or replaced, from the first key to that of the next stored row. A
     /// queue that is consumed from its front has one run, whose end is its cursor.
     pub(super) hidden: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
@@ -60,7 +62,7 @@ impl LayeredTable {
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, JournalError> {
         if let Some(added) = self.difference.added.get(key) {
-            return Ok(Some(added.into()));
+            return Ok(Some(added.as_slice().into()));
         }
         let Some(stored) = self.stored_with(key) else { return Ok(None) };
         Ok(stored.get(key)?.map(|value| value.value().to_vec().into()))
@@ -70,7 +72,7 @@ impl LayeredTable {
     pub(super) fn set(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<bool, JournalError> {
         let size = |value: Option<&[u8]>| value.map_or(0, |value| ROW_BYTES + key.len() + value.len());
         let previous = match value {
-            Some(value) => self.difference.added.insert(Key::from_slice(key), value.to_vec()),
+            Some(value) => self.difference.added.insert(Key::from_slice(key), Value::from_slice(value)),
             None => self.difference.added.remove(key),
         };
         self.bytes = self.bytes + size(value) - size(previous.as_deref());

@@ -2,15 +2,16 @@
 use super::{
     EntryKind, JournalError, JournaledMessage, PrivateBacklog,
     checkpoint::Tables,
-    entry::{INDEX_BYTES, Origin, charged_bytes, decode_tenant, encode_tenant},
+    entry::{INDEX_BYTES, Origin, decode_tenant, encode_tenant, source_key, thing_key},
     feeds::{DeliveryStatus, FeedId, FeedState, FeedUpdate, LATEST_VALUES_MAX, LatestValue, Receipt},
     keyring::Keyring,
     log::Change,
     private::{MESSAGES_PREFIX, RECEIPT_BYTES, RECEIPTS_PREFIX, SECRETS_PREFIX, messages_of, receipts_of},
+    recent::Selection,
     sealed::{Chunk, KeyUse, Queue, decode_record},
     spans::Spans,
 };
-use alloy_primitives::{Address, B256, B512};
+use alloy_primitives::{Address, B256, B512, Bytes};
 use pervade_bindings::{TelegramCounter, Tenant};
 use pervade_private_store::{DeviceMessage, Message, decode_messages, encode_messages};
 use prost::Message as _;
@@ -49,23 +50,15 @@ impl Table {
     /// The public entries by number.
     pub(super) const MESSAGES: Self = Self("messages");
     /// Their kinds, sources and numbers.
-    const BY_SOURCE: Self = Self("by_source");
+    pub(super) const BY_SOURCE: Self = Self("by_source");
     /// The things and numbers of the unsigned ones.
-    const BY_THING: Self = Self("by_thing");
+    pub(super) const BY_THING: Self = Self("by_thing");
     /// The number and size of each tenant's entries.
     const USAGE: Self = Self("usage");
     /// The number of each subscription's entries.
     const ORIGINS: Self = Self("origins");
     /// The removed public entries that are about to become dead letters, by number.
     const ASIDE: Self = Self("aside");
-}
-
-/// Returns the keys under which an entry is indexed.
-pub(super) fn index_rows(entry: &JournaledMessage) -> impl Iterator<Item = (Table, Vec<u8>)> + use<> {
-    let number = entry.number.to_be_bytes();
-    let by_source = (Table::BY_SOURCE, [&[entry.kind as u8], entry.source.as_slice(), &number].concat());
-    let by_thing = || (Table::BY_THING, [entry.thing.as_slice(), &number].concat());
-    [by_source].into_iter().chain((entry.kind == EntryKind::Unsigned).then(by_thing))
 }
 
 /// A row of a [`Table`].
@@ -141,59 +134,87 @@ impl<'a> Transaction<'a> {
 
     /// Returns an entry, unless it has been removed.
     pub fn entry(&self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
-        self.value(Table::MESSAGES, &number.to_be_bytes())?.map(|bytes| self.decode(number, &bytes)).transpose()
+        let entry = match self.tables.recent.get(number) {
+            Some(entry) => Some(entry.clone()),
+            None => self.tables.stored_entry(number)?,
+        };
+        Ok(entry.map(|entry| self.with_corrected_time(entry)))
     }
 
-    fn decode(&self, number: u64, bytes: &[u8]) -> Result<JournaledMessage, JournalError> {
-        let mut entry = JournaledMessage::decode(number, bytes)?;
-        entry.is_possible_duplicate |= self.spans.correct(Some(number), &mut entry.arrived_at_ms);
-        Ok(entry)
+    fn with_corrected_time(&self, mut entry: JournaledMessage) -> JournaledMessage {
+        entry.is_possible_duplicate |= self.spans.correct(Some(entry.number), &mut entry.arrived_at_ms);
+        entry
     }
 
     /// Returns a page of the public entries of all sources.
     pub fn entries(&self, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
-        self.load(Table::MESSAGES, &[], page)
+        self.load(Selection::All, page)
     }
 
     /// Returns a page of the entries of one kind that the subscriptions of a thing or fleet delivered.
     pub fn of_source(&self, kind: EntryKind, source: B256, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
-        self.load(Table::BY_SOURCE, &[&[kind as u8], source.as_slice()].concat(), page)
+        self.load(Selection::Source(kind, source), page)
     }
 
     /// Returns a page of a thing's unsigned entries.
     pub fn of_thing(&self, thing: B256, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
-        self.load(Table::BY_THING, thing.as_slice(), page)
+        self.load(Selection::Thing(thing), page)
     }
 
-    /// Returns the entries whose numbers follow `prefix` in the keys of a table.
-    fn load(&self, table: Table, prefix: &[u8], page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
+    fn load(&self, selection: Selection, page: Page) -> Result<Vec<JournaledMessage>, JournalError> {
         let mut entries = Vec::with_capacity(1);
         let mut bytes = 0;
-        let after = [prefix, &page.after.to_be_bytes()].concat();
-        self.scan(table, prefix, Some(&after), page.limit, |key, value| {
-            let number = u64::from_be_bytes(*key.last_chunk().ok_or(JournalError::Corrupt("index"))?);
-            let entry = match table == Table::MESSAGES {
-                true => self.decode(number, value)?,
-                false => self.entry(number)?.ok_or(JournalError::Corrupt("index"))?,
-            };
+        let mut has_room = page.limit > 0;
+        let mut add = |entry: JournaledMessage| {
             bytes += entry.payload.len();
-            entries.push(entry);
-            Ok(bytes < Page::BYTES_MAX)
-        })?;
+            entries.push(self.with_corrected_time(entry));
+            entries.len() < page.limit && bytes < Page::BYTES_MAX
+        };
+
+        if has_room && self.tables.has_stored_entries() {
+            self.scan_stored(selection, page.after, |entry| {
+                has_room = add(entry);
+                has_room
+            })?;
+        }
+        if has_room {
+            self.tables.recent.scan(selection, page.after, |entry| add(entry.clone()));
+        }
         Ok(entries)
+    }
+
+    /// Passes the database's selected entries after the number `after` to `visit`, for as long as it returns `true`.
+    fn scan_stored(
+        &self,
+        selection: Selection,
+        after: u64,
+        mut visit: impl FnMut(JournaledMessage) -> bool,
+    ) -> Result<(), JournalError> {
+        let (table, after) = match selection {
+            Selection::All => (Table::MESSAGES, after.to_be_bytes().into()),
+            Selection::Source(kind, source) => (Table::BY_SOURCE, source_key(kind, source, after)),
+            Selection::Thing(thing) => (Table::BY_THING, thing_key(thing, after)),
+        };
+        // Every key ends with a number.
+        let (prefix, _) = after.split_at(after.len() - size_of::<u64>());
+        self.scan(table, prefix, Some(&after), usize::MAX, |key, value| {
+            let number = u64::from_be_bytes(*key.last_chunk().ok_or(JournalError::Corrupt("index"))?);
+            Ok(visit(match selection {
+                Selection::All => JournaledMessage::decode(number, value)?,
+                _ => self.tables.stored_entry(number)?.ok_or(JournalError::Corrupt("index"))?,
+            }))
+        })
     }
 
     /// Removes an entry that is on chain or permanently rejected. Returns it, unless it was removed before.
     pub fn remove(&mut self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
-        let Some(encoded) = self.value(Table::MESSAGES, &number.to_be_bytes())? else { return Ok(None) };
-        let entry = self.decode(number, &encoded)?;
-        let bytes = charged_bytes(&encoded);
-        self.delete(Table::MESSAGES, &number.to_be_bytes())?;
-        self.tables.index(&entry, false)?;
+        let Some(entry) = self.tables.remove_entry(number)? else { return Ok(None) };
+        Change { table: Table::MESSAGES.0, key: &number.to_be_bytes(), value: None }.encode(self.changes);
+        let bytes = entry.charged_bytes();
         self.count_entry(entry.origin(), -1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         *backlog = Backlog { entries: backlog.entries.saturating_sub(1), bytes: backlog.bytes.saturating_sub(bytes) };
-        Ok(Some(entry))
+        Ok(Some(self.with_corrected_time(entry)))
     }
 
     /// Holds removed public entries until [`Self::release`], so that a crash cannot lose them on their way to the dead
@@ -209,15 +230,15 @@ impl<'a> Transaction<'a> {
         entries.iter().try_for_each(|entry| self.delete(Table::ASIDE, &entry.number.to_be_bytes()))
     }
 
-    /// Inserts an entry under a number that is not in use.
-    pub(super) fn insert(&mut self, entry: &JournaledMessage) -> Result<(), JournalError> {
-        let encoded = entry.encode();
-        self.put(Table::MESSAGES, &entry.number.to_be_bytes(), &encoded)?;
-        self.tables.index(entry, true)?;
+    /// Inserts a public entry under a number that is greater than all others.
+    pub(super) fn insert(&mut self, entry: JournaledMessage) -> Result<(), JournalError> {
+        Change::encode_entry(&entry, self.changes);
         self.count_entry(entry.origin(), 1)?;
         let backlog = self.backlog_mut(entry.tenant)?;
         backlog.entries = backlog.entries.saturating_add(1);
-        backlog.bytes = backlog.bytes.saturating_add(charged_bytes(&encoded));
+        backlog.bytes = backlog.bytes.saturating_add(entry.charged_bytes());
+        // The encoding lacks these fields, and an entry must be the same before and after a restart.
+        self.tables.recent.insert(JournaledMessage { signature: Bytes::new(), is_backlog: false, ..entry });
         Ok(())
     }
 
@@ -310,11 +331,12 @@ impl<'a> Transaction<'a> {
     }
 
     fn count_entry(&mut self, origin: Origin, change: i64) -> Result<(), JournalError> {
-        let entries = match self.origins.get(&origin) {
-            Some(entries) => *entries,
-            None => self.get(Table::ORIGINS, origin.as_slice())?.map_or(Ok(0), |bytes| decode_count(&bytes))?,
-        };
-        self.origins.insert(origin, entries.saturating_add_signed(change));
+        if let Some(entries) = self.origins.get_mut(&origin) {
+            *entries = entries.saturating_add_signed(change);
+            return Ok(());
+        }
+        let stored = self.get(Table::ORIGINS, origin.as_slice())?.map_or(Ok(0), |bytes| decode_count(&bytes))?;
+        self.origins.insert(origin, stored.saturating_add_signed(change));
         Ok(())
     }
 
@@ -589,7 +611,8 @@ impl<'a> Transaction<'a> {
                     possible_duplicate: entry.is_possible_duplicate,
                     is_backlog: entry.is_backlog,
                 };
-                messages.push(DeviceMessage { device_id: entry.device.unwrap_or_default().id, message });
+                let device_id = entry.device.map(|device| device.id.clone()).unwrap_or_default();
+                messages.push(DeviceMessage { device_id, message });
             }
             let count = messages.len() as u64;
             let first_ms = messages.first().map_or(0, |first| first.message.time_ms);

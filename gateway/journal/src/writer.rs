@@ -22,10 +22,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The size of the log at which a checkpoint is made.
+/// The size of the log at which a checkpoint is made, unless it waits for a backlog to leave.
 pub(super) const CHECKPOINT_BYTES: usize = 8 << 20;
-/// The memory of the changed rows at which a checkpoint is made. It holds about 40,000 typical messages, so a backlog
-/// of a few seconds is written only to the log.
+/// The size of the log at which a checkpoint no longer waits.
+pub(super) const LOG_BYTES_MAX: usize = 4 * CHECKPOINT_BYTES;
+/// The number of entries in memory that count as a backlog. A checkpoint would write each of them a second time, which
+/// costs several times as much as the rest of its way through the journal.
+pub(super) const BACKLOG_ENTRIES_MIN: usize = 1_024;
+/// The growth of the log between two attempts at a checkpoint. On a full disk, entries must be able to leave in between.
+const CHECKPOINT_RETRY_BYTES: usize = CHECKPOINT_BYTES / 8;
+/// The memory of the changes at which a checkpoint is made. It holds about 50,000 typical messages, so a backlog of a few
+/// seconds is written only to the log.
 pub(super) const CHANGED_BYTES_MAX: usize = 32 << 20;
 /// The size and the age at which deferred changes are synced even without another commit.
 pub(super) const DEFERRED_BYTES_MAX: usize = 256 << 10;
@@ -70,7 +77,7 @@ pub(super) struct Writer {
     tables: Option<Tables>,
     log: Log,
     synced_at: Instant,
-    /// The size that the log must reach before a transaction is followed by another attempt at a failed checkpoint.
+    /// The size that the log must reach before a transaction is followed by another attempt at a checkpoint.
     retry_checkpoint_at: usize,
     medium: Box<dyn Medium>,
     /// The keys, which are loaded with the database.
@@ -228,16 +235,25 @@ impl Writer {
 
     fn checkpoint_if_due(&mut self) -> Result<(), JournalError> {
         let tables = self.take_tables()?;
-        let changed_bytes = self.tables.insert(tables).changed_bytes();
-        let is_due = changed_bytes >= CHANGED_BYTES_MAX || self.log.bytes >= CHECKPOINT_BYTES;
-        if is_due { self.checkpoint(None) } else { Ok(()) }
+        let tables = self.tables.insert(tables);
+        if tables.changed_bytes() >= CHANGED_BYTES_MAX {
+            return self.checkpoint(None);
+        }
+        if self.log.bytes < CHECKPOINT_BYTES {
+            return Ok(());
+        }
+        // Without the reserve, the disk may be full, and only a checkpoint lets the log be reused.
+        if self.has_reserve && tables.recent.count() >= BACKLOG_ENTRIES_MIN && self.log.bytes < LOG_BYTES_MAX {
+            self.retry_checkpoint_at = LOG_BYTES_MAX.min(self.log.bytes + CHECKPOINT_RETRY_BYTES);
+            return Ok(());
+        }
+        self.checkpoint(None)
     }
 
     /// Moves the changed rows to the database, and empties the log.
     pub(super) fn checkpoint(&mut self, compaction: Option<CompactionMode>) -> Result<(), JournalError> {
         let tables = self.take_tables()?;
-        // On a full disk, entries must be able to leave between two attempts.
-        self.retry_checkpoint_at = self.log.bytes + CHECKPOINT_BYTES / 8;
+        self.retry_checkpoint_at = self.log.bytes + CHECKPOINT_RETRY_BYTES;
         let changes_max = self.medium.pacing().checkpoint_changes_max;
         let reopened = self.sync_deferred().and_then(|()| {
             let mut database = tables.checkpoint(changes_max)?;
@@ -414,7 +430,7 @@ pub(super) fn store(
                     private.push((entry, feed.is_some()));
                 } else {
                     number = number.saturating_add(1);
-                    transaction.insert(&JournaledMessage { number, ..entry })?;
+                    transaction.insert(JournaledMessage { number, ..entry })?;
                 }
             }
         }

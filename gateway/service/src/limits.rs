@@ -162,6 +162,8 @@ pub const FUTURE_MAX: Duration = Duration::from_secs(10 * 60);
 pub const REJECTIONS_SHOWN_MAX: usize = 64;
 /// The maximum size of the cache of last messages in bytes.
 pub const MESSAGE_CACHE_BYTES_MAX: usize = 64 << 20;
+/// The maximum size of the cache of the devices that topics identify. It holds about 110,000 typical ones.
+pub const DEVICES_BYTES_MAX: usize = 32 << 20;
 /// The maximum number of fleet devices whose enrollment state is cached, at about 200 bytes each.
 pub const INSTANCES_MAX: u32 = 262_144;
 /// The maximum size of that cache in bytes. It applies first if the devices have many or long values.

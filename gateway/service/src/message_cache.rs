@@ -41,16 +41,17 @@ impl MessageCache {
     /// Stores a message and returns its time. For a retained message that is already cached, this is the time of its
     /// first arrival.
     pub(crate) fn put(&mut self, property: PropertyKey, mut message: CachedMessage) -> u64 {
-        if let Some(known) = self.values.remove(&property) {
-            self.bytes = self.bytes.saturating_sub(weight(&known));
-            if message.is_retained && known.body == message.body {
-                message =
-                    CachedMessage { feed: message.feed.or(known.feed), at_ms: message.at_ms.min(known.at_ms), ..known };
-            }
+        let known = self.values.get(&property);
+        if let Some(known) = known.as_deref().filter(|known| message.is_retained && known.body == message.body) {
+            let feed = message.feed.or(known.feed);
+            message = CachedMessage { feed, at_ms: message.at_ms.min(known.at_ms), ..known.clone() };
         }
         let at_ms = message.at_ms;
         self.bytes = self.bytes.saturating_add(weight(&message));
-        self.values.insert(property, message);
+        match known {
+            Some(known) => self.bytes = self.bytes.saturating_sub(weight(&std::mem::replace(known, message))),
+            None => _ = self.values.insert(property, message),
+        }
         while self.bytes > MESSAGE_CACHE_BYTES_MAX
             && let Some((_, oldest)) = self.values.pop_oldest()
         {

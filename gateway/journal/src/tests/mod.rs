@@ -1,4 +1,5 @@
 //! Tests of the journal.
+mod entries;
 mod format;
 mod log;
 mod private;
@@ -105,7 +106,7 @@ async fn long_matches_model_despite_crashes_and_failed_or_torn_writes() {
         assert!(entries.iter().map(|entry| entry.number).eq(model.iter().copied()));
         assert!(entries.iter().all(|entry| entry.arrived_at_ms == entry.number), "a message was stored twice");
         assert_eq!(acknowledged.load(Ordering::SeqCst), sent);
-        let bytes = entries.iter().map(|entry| entry::charged_bytes(&entry.encode())).sum();
+        let bytes = entries.iter().map(JournaledMessage::charged_bytes).sum();
         let summary = journal.summary();
         let backlog = summary.backlogs.get(&Tenant::Anyone).copied().unwrap_or_default();
         assert_eq!(
@@ -148,7 +149,7 @@ async fn full_tenant_waits_for_space_without_blocking_others() {
     let greedy = Tenant::Account(ACCOUNT);
     let other = Tenant::Anyone;
     let entry = |tenant| JournaledMessage { tenant, ..JournaledMessage::default() };
-    let bytes = entry::charged_bytes(&entry(greedy).encode());
+    let bytes = entry(greedy).charged_bytes();
     let journal = open(&Disk::new(0), 2 * 3 * bytes);
     journal.set_tenants(2);
     for _ in 0..3 {
@@ -169,7 +170,7 @@ async fn full_share_takes_one_batch_of_each_subscription_with_a_quorum() {
     let append = |feed| Append { parts: Vec::new(), entry: Some(entry(feed)), feed: None, on_synced: Box::new(|| {}) };
     let disk = Disk::new(0);
     let share = 3 * SPARE_ENTRIES;
-    let reopen = || open(&disk, share * entry::charged_bytes(&entry(1).encode()));
+    let reopen = || open(&disk, share * entry(1).charged_bytes());
     let fill = async |journal: &Journal, feed| {
         let mut total = 0;
         // A message counts twice while it is being committed, so only an idle journal is known to be full.
@@ -296,7 +297,7 @@ async fn format_is_stable() {
         source: B256::repeat_byte(0x33),
         feed: 4,
         thing: B256::repeat_byte(0x55),
-        device: Some(FleetDevice { id: "d".to_owned(), variables: vec![("n".to_owned(), "v".to_owned())] }),
+        device: Some(FleetDevice { id: "d".to_owned(), variables: vec![("n".to_owned(), "v".to_owned())] }.into()),
         mapping: B256::repeat_byte(0x66),
         payload: b"on".into(),
         signature: Default::default(),

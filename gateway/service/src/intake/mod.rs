@@ -8,6 +8,7 @@
 //! If the thing has a standby gateway that does not receive the message, the acknowledgment also waits for the chain.
 mod backlogs;
 mod decoding;
+mod devices;
 mod formats;
 pub(super) mod gaps;
 mod latest;
@@ -33,6 +34,7 @@ use super::{
 };
 use alloy_primitives::{B256, Bytes};
 use decoding::quote;
+use devices::DeviceCache;
 use gaps::Gaps;
 use latest::LatestValues;
 use parking_lot::Mutex;
@@ -42,8 +44,7 @@ use pervade_bindings::{
 };
 use pervade_contracts::{OFFLINE_MAPPING, Rules, fleet};
 use pervade_journal::{
-    Append, DeliveryStatus, EntryKind, FeedUpdate, FleetDevice, Journal, JournalError, JournaledMessage, LatestValue,
-    Transaction,
+    Append, DeliveryStatus, EntryKind, FeedUpdate, Journal, JournalError, JournaledMessage, LatestValue, Transaction,
 };
 use pervade_private_store::{Message, check_separators};
 use redelivery::{Decision, Delivered, Redeliveries};
@@ -109,6 +110,7 @@ struct Unpublishable {
 pub(crate) struct Destinations {
     pub(crate) journal: Journal,
     pub(crate) cache: Arc<Mutex<MessageCache>>,
+    devices: Arc<Mutex<DeviceCache>>,
     pub(crate) status: StatusBoard,
     pub(crate) dead_letters: DeadLetters,
     /// The time at which this process has opened the journal, in Unix milliseconds.
@@ -118,13 +120,16 @@ pub(crate) struct Destinations {
 impl Destinations {
     pub(crate) fn new(journal: Journal, status: StatusBoard) -> Self {
         let dead_letters = DeadLetters::start(&journal, status.clone());
-        Self { started_at_ms: journal.now_ms(), journal, cache: Arc::default(), status, dead_letters }
+        let started_at_ms = journal.now_ms();
+        Self { started_at_ms, journal, cache: Arc::default(), devices: Arc::default(), status, dead_letters }
     }
 }
 
 /// The receiving end of one subscription.
 pub(super) struct Intake {
     feed: Arc<Feed>,
+    /// The [`JournaledMessage::feed`] of its public messages.
+    affordance_hash: u32,
     to: Destinations,
     redeliveries: Redeliveries,
     /// The last values, if the source is a private stream.
@@ -185,6 +190,7 @@ impl Intake {
         let gaps = Gaps::new(state.complete_until_ms, to.journal.now_ms());
         feed.complete_until_ms.store(state.complete_until_ms, Ordering::Relaxed);
         Self {
+            affordance_hash: fingerprint([feed.affordance.as_bytes()]) as u32,
             feed,
             to,
             redeliveries: Redeliveries::new(state),
@@ -629,8 +635,8 @@ impl Intake {
     /// Returns the reason why the chain would never accept the message.
     fn entry(&self, message: &InboundMessage, arrived_at_ms: u64) -> Result<JournaledMessage, String> {
         let feed = &self.feed;
-        let id = feed.is_fleet.then(|| fleet::instance_id(&feed.id, &message.variables)).transpose();
-        let id = id.map_err(|reason| {
+        let known = feed.is_fleet.then(|| self.to.devices.lock().identify(feed, &message.variables)).transpose();
+        let known = known.map_err(|reason| {
             rejected("rejected", format!("the topic does not identify a device of the fleet: {reason}"))
         })?;
         let (payload, mapping) = self.content(message);
@@ -638,9 +644,9 @@ impl Intake {
             tenant: feed.tenant,
             owner: feed.owner,
             source: feed.source,
-            feed: fingerprint([feed.affordance.as_bytes()]) as u32,
-            thing: id.as_ref().map_or(feed.source, |id| fleet::instance_name(feed.source, id)),
-            device: id.map(|id| FleetDevice { id, variables: message.variables.clone() }),
+            feed: self.affordance_hash,
+            thing: known.as_ref().map_or(feed.source, |known| known.thing),
+            device: known.map(|known| known.device),
             mapping,
             // Copy the body, because a slice would keep the connection's whole buffer alive.
             payload: Bytes::copy_from_slice(payload),

@@ -164,7 +164,7 @@ impl Fleets {
         for entry in &entries {
             let is_served = context.settings.tenants.contains_key(&entry.tenant);
             let admit = |device| self.admit(entry, device, rules.get(&entry.source));
-            match entry.device.as_ref().map_or(Admission::Admitted, admit) {
+            match entry.device.as_deref().map_or(Admission::Admitted, admit) {
                 Admission::Admitted if entry.kind == EntryKind::Signed && is_served => {
                     let known = self.signed.entry(entry.tenant).or_default().entry(entry.source).or_default();
                     known.last_number = entry.number;
@@ -192,7 +192,7 @@ impl Fleets {
                 Admission::Rejected(reason) => {
                     count_messages("rejected", 1);
                     let source = entry.source;
-                    let device = entry.device.clone().unwrap_or_default();
+                    let device = entry.device.as_deref().cloned().unwrap_or_default();
                     let topic = subscriptions.topic(source, entry.mapping, &device.variables).unwrap_or_default();
                     context.status.reject(Origin { source, device: device.id, topic }, reason);
                 }
@@ -243,7 +243,7 @@ impl Fleets {
 /// Lists the device of a dropped entry as waiting for the owner. Keeping such entries would let anyone who can
 /// publish to the fleet's topics fill the journal.
 pub(super) fn mark_waiting(status: &StatusBoard, entry: &JournaledMessage) {
-    let Some(FleetDevice { id, variables }) = entry.device.clone() else { return };
+    let Some(FleetDevice { id, variables }) = entry.device.as_deref().cloned() else { return };
     count_messages("unenrolled", 1);
     let device = WaitingDevice { fleet: entry.source, id, values: variables.into_iter().collect(), messages: 1 };
     status.add_waiting(entry.thing, device);

@@ -103,7 +103,7 @@ fn has_letter(feed: &Feed, entry: &JournaledMessage, journal: &Journal) -> bool 
 }
 
 fn letter(feed: &Feed, entry: &JournaledMessage) -> Letter {
-    let device = entry.device.clone().unwrap_or_default();
+    let device = entry.device.as_deref().cloned().unwrap_or_default();
     Letter {
         arrived_at_ms: entry.arrived_at_ms,
         earliest_ms: entry.earliest_ms,

@@ -146,10 +146,19 @@ impl MqttConnection {
 
     /// Receives the next packet from the broker. This method is cancel safe.
     pub(super) async fn next(&mut self) -> Result<Incoming, Failure> {
-        match self.packet().await? {
-            None => Err(Failure::unreachable("broker closed the connection")),
-            Some(RawPacket::TooLarge { id, topic }) => Ok(Incoming::TooLarge { id, topic }),
-            Some(RawPacket::Complete(bytes)) => {
+        let packet = self.packet().await?.ok_or_else(|| Failure::unreachable("broker closed the connection"))?;
+        self.decode(packet)
+    }
+
+    /// Returns the next packet if an earlier read has already brought it.
+    pub(super) fn next_buffered(&mut self) -> Result<Option<Incoming>, Failure> {
+        self.split_packet()?.map(|packet| self.decode(packet)).transpose()
+    }
+
+    fn decode(&mut self, packet: RawPacket) -> Result<Incoming, Failure> {
+        match packet {
+            RawPacket::TooLarge { id, topic } => Ok(Incoming::TooLarge { id, topic }),
+            RawPacket::Complete(bytes) => {
                 // These are PUBACK, SUBACK, UNSUBACK and PINGRESP.
                 let is_response = matches!(bytes.first().map(|byte| byte >> 4), Some(4 | 9 | 11 | 13));
                 self.unanswered = self.unanswered.saturating_sub(is_response.into());
@@ -161,12 +170,7 @@ impl MqttConnection {
     /// Reads the next raw packet, or returns `None` at the end of the stream.
     async fn packet(&mut self) -> Result<Option<RawPacket>, Failure> {
         loop {
-            let discarded = self.discard_bytes.min(self.received.len());
-            self.received.advance(discarded);
-            self.discard_bytes = self.discard_bytes.saturating_sub(discarded);
-            if self.discard_bytes == 0
-                && let Some(packet) = self.split_packet()?
-            {
+            if let Some(packet) = self.split_packet()? {
                 return Ok(Some(packet));
             }
             if self.received.len() == self.received.capacity() {
@@ -182,6 +186,11 @@ impl MqttConnection {
     /// Splits the next packet off the receive buffer if it is complete. For an oversized packet, the header is
     /// sufficient.
     fn split_packet(&mut self) -> Result<Option<RawPacket>, Failure> {
+        // The buffer is empty afterward if more has to be discarded.
+        let discarded = self.discard_bytes.min(self.received.len());
+        self.received.advance(discarded);
+        self.discard_bytes = self.discard_bytes.saturating_sub(discarded);
+
         let Some((head, body)) = lengths(&self.received)? else { return Ok(None) };
         let whole = head.saturating_add(body);
         if whole <= self.packet_bytes_max {

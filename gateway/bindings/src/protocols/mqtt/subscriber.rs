@@ -9,7 +9,6 @@ use crate::{
     identity::{Identity, MessageId},
     subscription::{AckWindow, InboundMessage, Settlement, SubscriptionSink},
 };
-use futures_util::FutureExt;
 use std::{collections::VecDeque, convert::Infallible, time::Duration};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep_until};
 
@@ -117,17 +116,18 @@ impl<'a> Subscriber<'a> {
         self.is_settled() && !self.connection.awaits_response()
     }
 
+    fn can_read(&self) -> bool {
+        self.waiting.is_empty() && !self.window.is_full() && !self.is_superseded
+    }
+
     /// Waits for one event and handles it.
     async fn step(&mut self) -> Result<(), Failure> {
         let has_room = !self.window.is_full();
-        let can_read = self.waiting.is_empty() && has_room && !self.is_superseded;
+        let can_read = self.can_read();
         let awaits_silence = self.is_draining && self.is_idle();
         let silent_at = self.active_at + DRAIN_SILENCE;
         tokio::select! {
-            // Another connection may well work, so a packet that cannot be read does not end the subscription.
-            incoming = self.connection.next(), if can_read => {
-                self.receive(incoming.map_err(|failure| Failure { transient: true, ..failure })?).await
-            }
+            incoming = self.connection.next(), if can_read => self.receive_all(incoming).await,
             permit = self.sink.reserve(), if !self.waiting.is_empty() && has_room => {
                 let permit = permit?;
                 if let Some(message) = self.next_message() {
@@ -141,9 +141,27 @@ impl<'a> Subscriber<'a> {
         }
     }
 
-    async fn receive(&mut self, incoming: Incoming) -> Result<(), Failure> {
+    /// Handles a packet and those that have arrived with it, for as long as their messages can be passed on at once.
+    async fn receive_all(&mut self, first: Result<Incoming, Failure>) -> Result<(), Failure> {
         self.received_at = Instant::now();
         self.missed_pings = 0;
+        let mut next = Some(first);
+        while let Some(incoming) = next {
+            // Another connection may well work, so a packet that cannot be read does not end the subscription.
+            self.receive(incoming.map_err(|failure| Failure { transient: true, ..failure })?).await?;
+            while !self.waiting.is_empty()
+                && !self.window.is_full()
+                && let Some(permit) = self.sink.try_reserve()
+                && let Some(message) = self.next_message()
+            {
+                permit.send(Ok(message));
+            }
+            next = if self.can_read() { self.connection.next_buffered().transpose() } else { None };
+        }
+        Ok(())
+    }
+
+    async fn receive(&mut self, incoming: Incoming) -> Result<(), Failure> {
         match incoming {
             Incoming::MqttMessage(message) if self.is_draining && self.route.is_foreign(&message.topic) => {
                 self.is_superseded = true;
@@ -214,8 +232,8 @@ impl<'a> Subscriber<'a> {
         let mut next = Some(first);
         let mut ids = Vec::new();
         while let Some(settlement) = next.filter(|settlement| settlement.accepted) {
-            ids.extend(self.unsettled.settle(settlement.number));
-            next = self.window.settled().now_or_never();
+            self.unsettled.settle(settlement.number, &mut ids);
+            next = self.window.try_settled();
         }
         self.connection.acknowledge(&ids).await?;
         self.active_at = Instant::now();
@@ -245,19 +263,17 @@ impl<'a> Subscriber<'a> {
 struct AckQueue(VecDeque<(u16, bool)>, u64);
 
 impl AckQueue {
-    /// Settles the message with the given number and returns the packet IDs that can now be acknowledged.
-    fn settle(&mut self, number: u64) -> Vec<u16> {
+    /// Settles the message with the given number, and adds the packet IDs that can now be acknowledged to `ids`.
+    fn settle(&mut self, number: u64, ids: &mut Vec<u16>) {
         let index = usize::try_from(number.saturating_sub(self.1)).unwrap_or(usize::MAX);
         if let Some((_, settled)) = self.0.get_mut(index) {
             *settled = true;
         }
-        let mut ids = Vec::new();
         while let Some((id, true)) = self.0.front().copied() {
             self.0.pop_front();
             self.1 = self.1.saturating_add(1);
             ids.push(id);
         }
-        ids
     }
 }
 
@@ -265,15 +281,21 @@ impl AckQueue {
 mod tests {
     use super::*;
 
+    fn settle(queue: &mut AckQueue, number: u64) -> Vec<u16> {
+        let mut ids = Vec::new();
+        queue.settle(number, &mut ids);
+        ids
+    }
+
     #[test]
     fn acknowledges_in_arrival_order() {
         let mut unsettled = AckQueue(VecDeque::from([(7, false), (9, false), (8, false)]), 0);
-        assert!(unsettled.settle(1).is_empty());
-        assert_eq!(unsettled.settle(0), [7, 9]);
+        assert!(settle(&mut unsettled, 1).is_empty());
+        assert_eq!(settle(&mut unsettled, 0), [7, 9]);
         unsettled.0.push_back((10, false));
-        assert!(unsettled.settle(3).is_empty());
-        assert!(unsettled.settle(3).is_empty());
-        assert_eq!(unsettled.settle(2), [8, 10]);
-        assert!(unsettled.settle(77).is_empty());
+        assert!(settle(&mut unsettled, 3).is_empty());
+        assert!(settle(&mut unsettled, 3).is_empty());
+        assert_eq!(settle(&mut unsettled, 2), [8, 10]);
+        assert!(settle(&mut unsettled, 77).is_empty());
     }
 }

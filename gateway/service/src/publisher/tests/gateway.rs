@@ -94,7 +94,7 @@ impl Gateway {
     pub(super) fn journal(&mut self, owner: Address, sent: &Sent, window_ms: std::ops::Range<u64>) {
         let (source, device) = match device(sent.device) {
             Device::Thing(thing) => (thing, None),
-            Device::Instance { fleet, id, .. } => (fleet, Some(FleetDevice { id, variables: Vec::new() })),
+            Device::Instance { fleet, id, .. } => (fleet, Some(FleetDevice { id, variables: Vec::new() }.into())),
         };
         self.store.push(JournaledMessage {
             owner,

@@ -19,7 +19,9 @@ fn message(index: u64, now_ms: u64, random: &mut StdRng) -> Append {
     let entry = JournaledMessage {
         source: keccak256("fleet"),
         thing: keccak256(&name),
-        device: Some(FleetDevice { id: format!("urn:example:room:{name}"), variables: vec![("NAME".into(), name)] }),
+        device: Some(
+            FleetDevice { id: format!("urn:example:room:{name}"), variables: vec![("NAME".into(), name)] }.into(),
+        ),
         mapping: keccak256("mapping"),
         payload: format!(r#"{{"temperature":{first},"humidity":{second},"pressure":{third}}}"#).into_bytes().into(),
         arrived_at_ms: now_ms,

@@ -62,7 +62,7 @@ pub(super) fn report_messages(context: &SessionContext, subscriptions: &Subscrip
             }
             DropCause::Gateway(reason) => {
                 count_messages("rejected", 1);
-                let device = entry.device.clone().unwrap_or_default();
+                let device = entry.device.as_deref().cloned().unwrap_or_default();
                 let topic = subscriptions.topic(entry.source, entry.mapping, &device.variables);
                 let origin = Origin { source: entry.source, device: device.id, topic: topic.unwrap_or_default() };
                 context.status.reject(origin, reason);

@@ -373,7 +373,7 @@ async fn keeps_messages_of_admissible_devices_until_they_are_enrolled() {
     let messages =
         [("ours1", B256::ZERO), ("other", B256::ZERO), ("ours2", OFFLINE_MAPPING), ("ours1", OFFLINE_MAPPING)];
     for (id, mapping) in messages {
-        let device = Some(FleetDevice { id: id.to_owned(), variables: Vec::new() });
+        let device = Some(FleetDevice { id: id.to_owned(), variables: Vec::new() }.into());
         fixture
             .session
             .context
