@@ -42,6 +42,7 @@
 mod address;
 mod binding;
 mod call;
+mod coalescing;
 mod command;
 mod compression;
 mod config;

@@ -320,7 +320,7 @@ impl<'a> Broker<'a> {
     async fn connect(&self) -> Result<Box<dyn transport::Transport>, Failure> {
         let Call { context, admitted, .. } = self.call;
         let alpn = self.settings.and_then(|settings| settings.alpn.as_deref());
-        let transport = transport::connect_with_alpn(context, admitted, alpn).await?;
+        let transport = transport::connect_to_broker(context, admitted, alpn).await?;
         if !admitted.target().scheme.name().starts_with("mqtt+ws") {
             return Ok(transport);
         }
