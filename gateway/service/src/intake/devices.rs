@@ -6,7 +6,7 @@ use pervade_bindings::Variables;
 use pervade_contracts::fleet;
 use pervade_journal::FleetDevice;
 use schnellru::{LruMap, RandomState, Unlimited};
-use std::sync::Arc;
+use std::{hash::BuildHasher, sync::Arc};
 
 /// The approximate memory of an entry and of a variable, besides their strings.
 const ENTRY_BYTES: usize = 192;

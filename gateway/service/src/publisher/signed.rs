@@ -274,7 +274,7 @@ impl SignedQueue {
                 Ok(message) => {
                     // A topic can also carry the messages of other things.
                     let device = match device.filter(|_| message.thing == thing) {
-                        Some(device) => Device::Instance { fleet: source, id: device.id, enroll: Vec::new() },
+                        Some(device) => Device::Instance { fleet: source, id: device.id.clone(), enroll: Vec::new() },
                         None => Device::Thing(message.thing),
                     };
                     SignedMember { number, source, message, device, key_known_ms, index: 0 }
