@@ -1,8 +1,19 @@
 //! Spreads the items of an agreement over the cores.
 use std::{
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        LazyLock,
+        atomic::{AtomicUsize, Ordering},
+    },
     thread,
 };
+
+/// The number of cores. Asking for it reads several files.
+static CORES: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
+
+/// Returns the number of threads among which `count` tasks are shared.
+pub(crate) fn threads_for(count: usize) -> usize {
+    count.clamp(1, *CORES)
+}
 
 /// Calls `work` for each index below `count` on all cores, and returns the results in order.
 ///
@@ -19,11 +30,10 @@ pub(crate) fn in_parallel<T: Send, E: Send>(
         let indexes = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed)).take_while(|it| *it < count);
         Vec::from_iter(indexes.map(|index| (index, work(index).inspect_err(|_| next.store(count, Ordering::Relaxed)))))
     };
-    let threads = if count > 1 { thread::available_parallelism().map_or(1, usize::from).min(count) } else { 1 };
     let mut results = thread::scope(|scope| {
         // If a thread cannot start, the others do its share.
         let spawn = |_| thread::Builder::new().name("billing".to_owned()).spawn_scoped(scope, run).ok();
-        let workers = Vec::from_iter((1..threads).filter_map(spawn));
+        let workers = Vec::from_iter((1..threads_for(count)).filter_map(spawn));
         let mut results = run();
         for worker in workers {
             results.extend(worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));

@@ -3,26 +3,35 @@ use crate::{
     Agreements,
     error::{AgreementError, Deadline, Result, internal},
     evaluator::Evaluator,
-    parallel::in_parallel,
+    parallel::{in_parallel, threads_for},
 };
 use alloy_primitives::B256;
+use parking_lot::Mutex;
 use pervade_billing::{
     basis::is_omitted,
-    sources::{Budget, Decoded, DeviceEdge, Devices, Neighbors, span_of},
+    sources::{Budget, Decoded, DeviceEdge, DeviceMessages, Devices, Neighbors, span_of},
 };
 use pervade_contracts::private::{Edge, Period, PrivateStream};
 use pervade_history::{HistoryError, private::latest_state};
 use pervade_private_access::{Mappings, NeighborSearch};
-use pervade_private_store::{Access, Commitment, Erasure, MessageFault, Scope, Store, StoredMessage, Tombstone};
-use pervade_readings::series::{Sample, key_id};
+use pervade_private_store::{
+    Access, Commitment, Erasure, LoadedBatch, MessageFault, ScanVisitor, Scope, Store, StoredMessage, Tombstone,
+};
+use pervade_readings::{
+    Readings,
+    series::{Sample, key_id},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{ControlFlow, Range, RangeInclusive},
-    thread,
 };
 
 /// The most missing batches that are listed at a time.
 const MISSING_BATCHES_MAX: usize = 65_536;
+/// The bytes of messages that each core inflates before all of them are decoded. They should fit into its cache.
+const LOAD_BYTES: usize = 1 << 20;
+/// The number of messages after which a core checks the deadline and the budget of the pass.
+const CHECK_INTERVAL: usize = 16;
 
 /// Returns the store and a stream's record, once the store hides all that is erased. An unknown stream has neither.
 fn open<'a>(evaluator: &Evaluator<'a>, stream: B256) -> Result<Option<(&'a Store, PrivateStream)>> {
@@ -58,25 +67,34 @@ pub(crate) fn neighbors(
     edges: &[DeviceEdge],
 ) -> Result<Neighbors> {
     let engine = evaluator.engine;
-    let mut found = Neighbors::new();
-    let Some((store, record)) = open(evaluator, stream)? else { return Ok(found) };
+    let Some((store, record)) = open(evaluator, stream)? else { return Ok(Neighbors::new()) };
     let scan = StreamScan::new(evaluator, store, stream, &record, *edge.seconds(None).start())?;
     if scan.batches.is_empty() {
-        return Ok(found);
+        return Ok(Neighbors::new());
     }
 
-    let mut state = latest_state(&engine.stores);
-    let is_omitted = |batch| !scan.counts(batch);
-    let mut search = NeighborSearch {
-        batches: scan.batches.start..=scan.batches.end - 1,
-        is_omitted: &is_omitted,
-        ..NeighborSearch::new(store, stream, engine.spec().signing_domain(), now(engine))
-    };
-    for &it in edges {
-        evaluator.deadline.check()?;
-        found.extend(search.find::<AgreementError>(&mut state, it.device, edge)?.map(|time| (it, time)));
-    }
-    Ok(found)
+    let shares = Vec::from_iter(edges.chunks(share_size(edges.len())));
+    let found = in_parallel(shares.len(), |index| -> Result<_> {
+        let mut state = latest_state(&engine.stores);
+        let is_omitted = |batch| !scan.counts(batch);
+        let mut search = NeighborSearch {
+            batches: scan.batches.start..=scan.batches.end - 1,
+            is_omitted: &is_omitted,
+            ..NeighborSearch::new(store, stream, engine.spec().signing_domain(), now(engine))
+        };
+        let mut found = Vec::new();
+        for &it in shares[index] {
+            evaluator.deadline.check()?;
+            found.extend(search.find::<AgreementError>(&mut state, it.device, edge)?.map(|time| (it, time)));
+        }
+        Ok(found)
+    })?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+/// Returns how many of some devices each core gets.
+fn share_size(devices: usize) -> usize {
+    devices.div_ceil(threads_for(devices)).max(1)
 }
 
 fn now(engine: &Agreements) -> u64 {
@@ -105,13 +123,7 @@ pub(crate) fn collect(
     }
 
     if !scan.batches.is_empty() {
-        let mut wanted = Vec::from_iter(std::mem::take(devices));
-        // Each core gets neighbors, so that few pages are inflated twice.
-        wanted.sort_by_cached_key(|(tag, _)| store.place_of(stream, *tag));
-        let cores = if wanted.len() > 1 { thread::available_parallelism().map_or(1, usize::from) } else { 1 };
-        let shares = Vec::from_iter(wanted.chunks(wanted.len().div_ceil(cores).max(1)));
-        let read = in_parallel(shares.len(), |index| scan.read(shares[index].iter().cloned().collect(), budget))?;
-        devices.extend(read.into_iter().flatten());
+        scan.read(devices, budget)?;
     }
     Ok(batches.len())
 }
@@ -220,40 +232,97 @@ impl<'a> StreamScan<'a> {
         Ok(missing)
     }
 
-    fn read(&self, mut devices: Devices, budget: &Budget) -> Result<Devices> {
-        let engine = self.evaluator.engine;
+    /// Gives the devices their messages. The cores take turns between inflating different batches and decoding for
+    /// different devices, so that no work is done twice.
+    fn read(&self, devices: &mut Devices, budget: &Budget) -> Result<()> {
+        let times_ms = span_of(devices);
+        let mut wanted = Vec::from_iter(devices.iter_mut().map(|(tag, messages)| (*tag, messages)));
+        // Each core gets neighbors, and so can skip most pages.
+        wanted.sort_by_cached_key(|(tag, _)| self.store.place_of(self.stream, *tag));
+        let (tags, mut devices): (Vec<_>, Vec<_>) =
+            wanted.into_iter().map(|(tag, it)| (tag, Receiver::new(it))).unzip();
         let batches = self.batches.start..=self.batches.end - 1;
+        let Some(scan) = self.store.scan(self.stream, &tags, &batches, times_ms)? else { return Ok(()) };
+
+        let size = share_size(tags.len());
+        let mut shares = Vec::new();
+        for (tags, devices) in tags.chunks(size).zip(devices.chunks_mut(size)) {
+            shares.push(Mutex::new(Share { visitor: scan.visitor(tags)?, devices, mappings: Mappings::default() }));
+        }
+        while !shares.is_empty() && !scan.is_finished() && !budget.is_exceeded() {
+            self.evaluator.deadline.check()?;
+            let mut loaded =
+                Vec::from_iter(in_parallel(shares.len(), |_| scan.load(LOAD_BYTES))?.into_iter().flatten());
+            loaded.retain(|batch| self.counts(batch.number()));
+            loaded.sort_unstable_by_key(LoadedBatch::number);
+            in_parallel(shares.len(), |index| self.decode(&mut shares[index].lock(), &loaded, budget))?;
+        }
+        Ok(())
+    }
+
+    fn decode(&self, share: &mut Share<'_, '_>, batches: &[LoadedBatch], budget: &Budget) -> Result<()> {
+        let engine = self.evaluator.engine;
         let mut state = latest_state(&engine.stores);
-        let mut mappings = Mappings::default();
         let domain = engine.spec().signing_domain();
-        let tags = devices.keys().copied().collect();
-        let times_ms = span_of(&devices);
-        let mut keys = BTreeMap::new();
-
-        self.store.scan(self.stream, &tags, &batches, &times_ms, |messages: &[StoredMessage]| -> Result<_> {
-            for stored in messages.iter().filter(|it| self.counts(it.position.batch)) {
-                let tag = stored.position.device;
-                let mapping = stored.message.mapping;
-                let Some(device) = devices.get_mut(&tag).filter(|it| stored.span.overlaps(&it.span_ms)) else {
-                    continue;
-                };
-                self.evaluator.deadline.check()?;
-                let readings = match mappings.read(&mut state, domain, stored)? {
-                    Ok(readings) => readings,
-                    Err(fault) => {
-                        device.rejected.entry(describe(fault)).or_default().add(stored.span.first_ms);
-                        continue;
-                    }
-                };
-
-                let key = readings.signed.and(stored.key.as_ref()).map(|it| {
-                    *keys.entry((tag, mapping)).or_insert_with(|| key_id(it.key_type() as u8, it.as_bytes(), mapping))
-                });
-                device.add(&Decoded::private(&readings, mapping, key), budget);
+        let Share { visitor, devices, mappings } = share;
+        let mut own_budget = budget.branch();
+        let mut count = 0_usize;
+        let mut add = |index: usize, stored: &StoredMessage| -> Result<_> {
+            let device = &mut devices[index];
+            if stored.span.overlaps(&device.messages.span_ms) {
+                device.add(stored, mappings.read(&mut state, domain, stored)?, &own_budget);
             }
-            Ok(if budget.is_exceeded() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-        })?;
-        Ok(devices)
+            count += 1;
+            if count.is_multiple_of(CHECK_INTERVAL) {
+                self.evaluator.deadline.check()?;
+                budget.absorb(&mut own_budget);
+                if budget.is_exceeded() {
+                    return Ok(ControlFlow::Break(()));
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        };
+
+        for batch in batches {
+            if visitor.visit(batch, &mut add)?.is_break() {
+                break;
+            }
+        }
+        budget.absorb(&mut own_budget);
+        Ok(())
+    }
+}
+
+/// The devices whose messages one core decodes.
+struct Share<'a, 'b> {
+    visitor: ScanVisitor,
+    devices: &'a mut [Receiver<'b>],
+    mappings: Mappings,
+}
+
+/// A device during a scan.
+struct Receiver<'a> {
+    messages: &'a mut DeviceMessages,
+    /// The mapping of the latest signed message, and the [`key_id`] of the device's key under it.
+    key: Option<(B256, B256)>,
+}
+
+impl<'a> Receiver<'a> {
+    fn new(messages: &'a mut DeviceMessages) -> Self {
+        Self { messages, key: None }
+    }
+
+    fn add(&mut self, stored: &StoredMessage, readings: Result<Readings, MessageFault>, budget: &Budget) {
+        let readings = match readings {
+            Ok(readings) => readings,
+            Err(fault) => return self.messages.rejected.entry(describe(fault)).or_default().add(stored.span.first_ms),
+        };
+        let mapping = stored.message.mapping;
+        let key = readings.signed.and(stored.key.as_ref()).map(|key| {
+            self.key.take_if(|(known, _)| *known != mapping);
+            self.key.get_or_insert_with(|| (mapping, key_id(key.key_type() as u8, key.as_bytes(), mapping))).1
+        });
+        self.messages.add(&Decoded::private(&readings, mapping, key), budget);
     }
 }
 

@@ -39,7 +39,7 @@ pub use limits::*;
 pub use message::{DeviceMessage, Message, decode_messages, encode_messages};
 pub use pervade_readings::{DeviceKey, MessageFault, Readings, SignedId, Signer, is_signed_without_time};
 pub use store::{
-    Cursor, DeviceQuery, EnrolledKeys, FORMAT, Held, Inventory, Memo, Order, Page, Position, Statistics, Store,
-    StoreEntry, StoredMessage, key_identity,
+    Cursor, DeviceQuery, EnrolledKeys, FORMAT, Held, Inventory, LoadedBatch, Memo, Order, Page, Position, Scan,
+    ScanVisitor, Statistics, Store, StoreEntry, StoredMessage, key_identity,
 };
 pub use time::{Access, Erasure, Span};

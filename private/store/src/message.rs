@@ -7,7 +7,7 @@ use crate::{
 };
 use alloy_primitives::{B256, Bytes};
 use pervade_attestation::CountingMeter;
-use pervade_contracts::OFFLINE_MAPPING;
+use pervade_contracts::{OFFLINE_MAPPING, private::MessageRef};
 use pervade_readings::{MessageFault, Readings, SignedId, Signer};
 use pervade_semantics::{DecodedPayload, EventTime};
 use std::fmt;
@@ -78,6 +78,15 @@ impl Message {
     }
 }
 
+impl From<MessageRef<'_>> for Message {
+    fn from(message: MessageRef<'_>) -> Self {
+        let MessageRef { time_ms, mapping, possible_duplicate, is_backlog, payload, signature } = message;
+        let payload = Bytes::copy_from_slice(payload);
+        let signature = Bytes::copy_from_slice(signature);
+        Self { time_ms, mapping, possible_duplicate, is_backlog, payload, signature }
+    }
+}
+
 impl fmt::Debug for Message {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
@@ -133,7 +142,7 @@ pub fn decode_messages(bytes: &[u8]) -> Result<Vec<DeviceMessage>, Invalid> {
     reader.version(VERSION)?;
     let messages = reader.list("the number of messages", BATCH_MESSAGES_MAX, |reader| {
         let device_id = reader.text("the size of a device ID", DEVICE_ID_BYTES_MAX)?;
-        Ok(DeviceMessage { device_id, message: codec.read(reader)? })
+        Ok(DeviceMessage { device_id, message: codec.read(reader)?.into() })
     })?;
     reader.finish()?;
     Ok(messages)
@@ -168,7 +177,7 @@ impl MessageCodec {
         self.mapping = message.mapping;
     }
 
-    pub fn read(&mut self, reader: &mut Reader<'_>) -> Result<Message, Invalid> {
+    pub fn read<'a>(&mut self, reader: &mut Reader<'a>) -> Result<MessageRef<'a>, Invalid> {
         let flags = reader.byte("the flags of a message")?;
         if flags & !(POSSIBLE_DUPLICATE | NEW_MAPPING | SIGNED | BACKLOG) != 0 {
             return Err(Invalid::Malformed("the flags of a message"));
@@ -182,13 +191,13 @@ impl MessageCodec {
             0 => &[],
             _ => reader.bytes("the size of a signature", SIGNATURE_BYTES_MAX)?,
         };
-        Ok(Message {
+        Ok(MessageRef {
             time_ms: self.time_ms,
             mapping: self.mapping,
             possible_duplicate: flags & POSSIBLE_DUPLICATE != 0,
             is_backlog: flags & BACKLOG != 0,
-            payload: Bytes::copy_from_slice(payload),
-            signature: Bytes::copy_from_slice(signature),
+            payload,
+            signature,
         })
     }
 }

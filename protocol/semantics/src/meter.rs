@@ -66,13 +66,17 @@ impl Meter for PrivateMeter {
 struct LimitedMeter<'a> {
     payer: &'a mut dyn Meter,
     spent: u64,
+    /// The sum of the first charges, which an earlier attempt has paid.
+    prepaid: u64,
     limit: u64,
 }
 
 impl Meter for LimitedMeter<'_> {
     fn spend(&mut self, work: u64) -> Result<(), Error> {
         self.spent = self.spent.saturating_add(work);
-        self.payer.spend(work)?;
+        if self.spent > self.prepaid {
+            self.payer.spend(work)?;
+        }
         if self.spent > self.limit { Err(Error::LimitExceeded { what: WORK, limit: self.limit }) } else { Ok(()) }
     }
 
@@ -99,8 +103,19 @@ impl<'a> Work<'a> {
 
     /// Starts a run at the meter's prices, within the limits of the version that defined the mapping.
     pub(crate) fn within(limits: &'static MappingLimits, meter: &'a mut dyn Meter) -> Self {
-        let meter = LimitedMeter { payer: meter, spent: 0, limit: limits.work_max };
+        let meter = LimitedMeter { payer: meter, spent: 0, prepaid: 0, limit: limits.work_max };
         Self { prices: &meter.rules().work, limits, meter, steps: 0, now_ms: 0 }
+    }
+
+    /// Begins a second attempt, whose first charges must be exactly those made so far. They are not paid again.
+    pub(crate) fn start_over(&mut self) {
+        self.meter.prepaid = std::mem::take(&mut self.meter.spent);
+        self.steps = 0;
+    }
+
+    /// Returns whether another step is within the limit.
+    pub(crate) fn has_steps_left(&self) -> bool {
+        self.steps < self.limits.steps_max
     }
 
     /// Counts and charges one step.
@@ -119,7 +134,7 @@ impl<'a> Work<'a> {
 
     /// Charges for an arithmetic operation on numbers of `bits` bits.
     pub(crate) fn number(&mut self, bits: u64) -> Result<(), Error> {
-        number(&mut self.meter, bits)
+        self.meter.spend(number_price(self.prices, bits))
     }
 
     /// Charges the part of [`Self::number`] that depends on the size.
@@ -158,8 +173,11 @@ impl<'a> Work<'a> {
 
 /// Charges for an arithmetic operation on numbers of `bits` bits.
 pub(crate) fn number(meter: &mut dyn Meter, bits: u64) -> Result<(), Error> {
-    let prices = &meter.rules().work;
-    meter.spend(prices.number.saturating_add(size_price(prices, bits)))
+    meter.spend(number_price(&meter.rules().work, bits))
+}
+
+fn number_price(prices: &WorkPrices, bits: u64) -> u64 {
+    prices.number.saturating_add(size_price(prices, bits))
 }
 
 fn size_price(prices: &WorkPrices, bits: u64) -> u64 {

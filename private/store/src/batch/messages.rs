@@ -103,17 +103,32 @@ impl Messages {
     }
 
     pub fn read(reader: &mut Reader<'_>, codec: &mut MessageCodec, seed: Option<Seed>) -> Result<Self, Invalid> {
-        let mut count = 0;
-        let list = reader.list("the number of messages of a device", DEVICE_MESSAGES_MAX, |reader| {
-            let (index, salt) = match seed {
-                Some(_) => (count, B256::ZERO),
-                None => (reader.byte("the index of a message")?, reader.array("a salt")?.into()),
-            };
-            count += 1;
-            let message = codec.read(reader)?;
-            Ok(DatedMessage { index, span: Span::read(reader, message.time_ms)?, salt, message, is_verified: false })
-        })?;
+        // Most devices have one message in a batch.
+        let mut list = Vec::with_capacity(1);
+        Self::read_each(reader, codec, seed.is_some(), Some(|dated| list.push(dated)))?;
         Ok(Self { seed, list })
+    }
+
+    /// Passes each message to `visit`. Without that, it skips them, and copies nothing.
+    pub fn read_each(
+        reader: &mut Reader<'_>,
+        codec: &mut MessageCodec,
+        has_seed: bool,
+        mut visit: Option<impl FnMut(DatedMessage)>,
+    ) -> Result<(), Invalid> {
+        for count in 0..reader.length("the number of messages of a device", DEVICE_MESSAGES_MAX)? {
+            let (index, salt) = if has_seed {
+                (count as u8, B256::ZERO)
+            } else {
+                (reader.byte("the index of a message")?, reader.array("a salt")?.into())
+            };
+            let message = codec.read(reader)?;
+            let span = Span::read(reader, message.time_ms)?;
+            if let Some(visit) = &mut visit {
+                visit(DatedMessage { index, span, salt, message: message.into(), is_verified: false });
+            }
+        }
+        Ok(())
     }
 }
 

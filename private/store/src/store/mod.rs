@@ -39,6 +39,7 @@ pub use check::Inventory;
 pub use keys::{EnrolledKeys, key_identity};
 pub use memos::Memo;
 pub use query::{Cursor, DeviceQuery, Order, Page, Position, StoredMessage};
+pub use scan::{LoadedBatch, Scan, ScanVisitor};
 
 use crate::{
     Access, Commitment, Definition, Device, DeviceKey, DeviceMessage, DeviceProof, Erasure, Error, Header, Invalid,
@@ -54,13 +55,12 @@ use pervade_contracts::SigningDomain;
 use pervade_formats::{FORMAT_FILE, Format, FormatProblem};
 use pervade_semantics::{DecodedPayload, EventTime};
 use query::StreamReader;
-use scan::Scan;
 use sha2::{Digest, Sha256};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     fs::{File, TryLockError},
-    ops::{ControlFlow, RangeInclusive},
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -728,21 +728,19 @@ impl Store {
         self.stream(stream)?.state.read().devices.number(device)
     }
 
-    /// Visits the messages of some devices whose spans overlap `times_ms`. `visit` gets one batch at a time, and all of
-    /// it in canonical order. Each page is inflated once.
+    /// Prepares to read the messages of some devices whose spans overlap `times_ms`. Each page is inflated once. A stream
+    /// without any batch has no scan.
     ///
     /// # Errors
-    /// Returns the first error of the store or of `visit`.
-    pub fn scan<E: From<Error>>(
+    /// Returns an error if an index cannot be read.
+    pub fn scan(
         &self,
         stream: B256,
-        tags: &BTreeSet<B256>,
+        tags: &[B256],
         batches: &RangeInclusive<u64>,
-        times_ms: &RangeInclusive<u64>,
-        visit: impl FnMut(&[StoredMessage]) -> Result<ControlFlow<()>, E>,
-    ) -> Result<(), E> {
-        let Some(stream) = self.stream(stream) else { return Ok(()) };
-        Scan::plan(&stream, tags, batches, times_ms)?.run(visit)
+        times_ms: RangeInclusive<u64>,
+    ) -> Result<Option<Scan>, Error> {
+        self.stream(stream).map(|stream| Scan::plan(stream, tags, batches, times_ms)).transpose()
     }
 }
 

@@ -8,17 +8,22 @@ use super::{
 };
 use crate::{
     BATCH_MESSAGES_MAX, Commitment, Error, Header, Invalid,
-    batch::{Evidence, Messages, SEED_BYTES, Seed},
+    batch::{DatedMessage, Evidence, Messages, SEED_BYTES, Seed},
     codec::{Put, Reader},
     error::At,
     message::MessageCodec,
 };
 use flate2::{Compression, bufread::DeflateDecoder, write::DeflateEncoder};
-use std::io::{self, Read, Write};
+use std::{
+    io::{self, Read, Write},
+    ops::RangeInclusive,
+};
 
 /// The bytes that start a part. They tell a torn tail from corruption in the middle of a segment.
 pub const MAGIC: [u8; 4] = *b"PVP1";
 const COMPRESSION_LEVEL: u32 = 4;
+/// The factor by which signed messages inflate at most, unless they are unusually repetitive.
+const EXPECTED_INFLATION: usize = 3;
 /// The flags of a row. The second means that all of its messages have valid signatures.
 const HAS_SEED: u8 = 1;
 const IS_VERIFIED: u8 = 2;
@@ -160,26 +165,25 @@ impl<'a> Part<'a> {
         parse(Reader(&head)).map(Some).at(&source.path)
     }
 
-    pub fn row(&self, device: u32) -> Result<Option<Row>, Error> {
-        let Some(offset) = self.directory.find(device) else { return Ok(None) };
-        Ok(self.page(offset)?.into_iter().find(|row| row.device == device))
+    /// Returns the messages of one device.
+    pub fn messages_of(&self, device: u32) -> Result<Vec<DatedMessage>, Error> {
+        let mut messages = Vec::new();
+        for page in self.pages_with(&[device])? {
+            page.visit_messages_of(&[device], |_, dated| messages.push(dated)).at(&self.source.path)?;
+        }
+        Ok(messages)
     }
 
-    /// Returns the rows of some devices, whose numbers ascend. It inflates only their pages, and each of them once.
-    pub fn rows_of(&self, devices: &[u32]) -> Result<Vec<Row>, Error> {
-        let mut rows = Vec::new();
-        for (offset, range) in self.directory.iter() {
-            if devices.get(devices.partition_point(|it| it < range.start())).is_some_and(|it| range.contains(it)) {
-                rows.extend(self.page(offset)?.into_iter().filter(|row| devices.binary_search(&row.device).is_ok()));
-            }
-        }
-        Ok(rows)
+    /// Returns the pages that can have any of some devices, whose numbers ascend.
+    pub fn pages_with(&self, devices: &[u32]) -> Result<Vec<InflatedPage>, Error> {
+        let pages = self.directory.iter().filter(|(_, range)| has_any(range, devices));
+        pages.map(|(offset, range)| self.page(offset, range)).collect()
     }
 
     pub fn rows(&self) -> Result<Vec<Row>, Error> {
         let mut rows = Vec::new();
-        for (offset, _) in self.directory.iter() {
-            rows.extend(self.page(offset)?);
+        for (offset, range) in self.directory.iter() {
+            rows.extend(self.page(offset, range)?.rows().at(&self.source.path)?);
         }
         Ok(rows)
     }
@@ -192,29 +196,80 @@ impl<'a> Part<'a> {
         inflate(&self.source.frame(offset)?).and_then(|text| Evidence::read(&mut Reader(&text))).at(&self.source.path)
     }
 
-    fn page(&self, offset: u64) -> Result<Vec<Row>, Error> {
-        decode_page(&self.source.frame(self.body_offset + offset)?).at(&self.source.path)
+    fn page(&self, offset: u64, devices: RangeInclusive<u32>) -> Result<InflatedPage, Error> {
+        InflatedPage::new(&self.source.frame(self.body_offset + offset)?, devices).at(&self.source.path)
     }
 }
 
-fn decode_page(page: &[u8]) -> Result<Vec<Row>, Invalid> {
-    let mut reader = Reader(page);
-    let seeds: Vec<Seed> = reader.list("the number of seeds", BATCH_MESSAGES_MAX, |reader| reader.array("a seed"))?;
-    let text = inflate(reader.0)?;
-    let mut reader = Reader(&text);
-    let mut codec = MessageCodec::default();
-    let mut device = 0u32;
-    let mut seeds = seeds.into_iter();
-    let mut rows = Vec::new();
-    while !reader.0.is_empty() {
-        device = device.wrapping_add(reader.number("a device number")?);
-        let flags = reader.byte("the flags of a row")?;
-        let seed = (flags & HAS_SEED != 0).then(|| seeds.next().ok_or(Invalid::Malformed("a seed"))).transpose()?;
-        let mut messages = Messages::read(&mut reader, &mut codec, seed)?;
-        messages.list.iter_mut().for_each(|dated| dated.is_verified = flags & IS_VERIFIED != 0);
-        rows.push(Row { device, messages });
+/// Returns whether a range has any of some ascending numbers.
+fn has_any(range: &RangeInclusive<u32>, devices: &[u32]) -> bool {
+    devices.get(devices.partition_point(|it| it < range.start())).is_some_and(|it| range.contains(it))
+}
+
+/// A page whose rows are still encoded.
+pub struct InflatedPage {
+    /// The devices that the page can contain.
+    devices: RangeInclusive<u32>,
+    seeds: Vec<Seed>,
+    text: Vec<u8>,
+}
+
+impl InflatedPage {
+    fn new(page: &[u8], devices: RangeInclusive<u32>) -> Result<Self, Invalid> {
+        let mut reader = Reader(page);
+        let seeds = reader.list("the number of seeds", BATCH_MESSAGES_MAX, |reader| reader.array("a seed"))?;
+        Ok(Self { devices, seeds, text: inflate(reader.0)? })
     }
-    Ok(rows)
+
+    /// Returns the memory that the page takes.
+    pub fn bytes(&self) -> usize {
+        self.seeds.len() * SEED_BYTES + self.text.capacity()
+    }
+
+    /// Passes the messages of some devices, whose numbers ascend, to `visit`, each with the index of its device.
+    pub fn visit_messages_of(
+        &self,
+        devices: &[u32],
+        mut visit: impl FnMut(usize, DatedMessage),
+    ) -> Result<(), Invalid> {
+        if !has_any(&self.devices, devices) {
+            return Ok(());
+        }
+        let mut reader = Reader(&self.text);
+        let mut codec = MessageCodec::default();
+        let mut device = 0u32;
+        let mut place = devices.partition_point(|it| it < self.devices.start());
+        while !reader.0.is_empty() {
+            let flags = read_row_head(&mut reader, &mut device)?;
+            place += devices[place..].iter().take_while(|it| **it < device).count();
+            let Some(wanted) = devices.get(place) else { break };
+            let keep = |dated| visit(place, DatedMessage { is_verified: flags & IS_VERIFIED != 0, ..dated });
+            Messages::read_each(&mut reader, &mut codec, flags & HAS_SEED != 0, (*wanted == device).then_some(keep))?;
+        }
+        Ok(())
+    }
+
+    fn rows(self) -> Result<Vec<Row>, Invalid> {
+        let mut reader = Reader(&self.text);
+        let mut codec = MessageCodec::default();
+        let mut device = 0u32;
+        let mut seeds = self.seeds.into_iter();
+        let mut rows = Vec::new();
+        while !reader.0.is_empty() {
+            let flags = read_row_head(&mut reader, &mut device)?;
+            let seed = (flags & HAS_SEED != 0).then(|| seeds.next().ok_or(Invalid::Malformed("a seed"))).transpose()?;
+            let mut messages = Messages::read(&mut reader, &mut codec, seed)?;
+            messages.list.iter_mut().for_each(|dated| dated.is_verified = flags & IS_VERIFIED != 0);
+            rows.push(Row { device, messages });
+        }
+        Ok(rows)
+    }
+}
+
+/// Advances `device` to that of the next row, and returns the row's flags.
+fn read_row_head(reader: &mut Reader<'_>, device: &mut u32) -> Result<u8, Invalid> {
+    *device = device.wrapping_add(reader.number("a device number")?);
+    reader.byte("the flags of a row")
 }
 
 fn deflate(out: Vec<u8>, text: &[u8]) -> io::Result<Vec<u8>> {
@@ -224,7 +279,7 @@ fn deflate(out: Vec<u8>, text: &[u8]) -> io::Result<Vec<u8>> {
 }
 
 fn inflate(compressed: &[u8]) -> Result<Vec<u8>, Invalid> {
-    let mut text = Vec::new();
+    let mut text = Vec::with_capacity(compressed.len() * EXPECTED_INFLATION);
     DeflateDecoder::new(compressed).read_to_end(&mut text).map_err(|_| Invalid::Malformed("compressed data"))?;
     Ok(text)
 }

@@ -248,7 +248,7 @@ impl StreamReader {
                 reads += 1;
                 let part = Part::open(source, part.offset)?;
                 let erasure = self.stream.state.read().tombstones.of(&part.label.commitment);
-                let mut messages = part.row(number)?.map(|row| row.messages.list).unwrap_or_default();
+                let mut messages = part.messages_of(number)?;
                 messages.retain(|dated| !erasure.covers(device.tag, dated.span));
                 for stored in describe(part.label.commitment, &device, messages) {
                     let key = order.rank_cursor(stored.cursor());
@@ -410,7 +410,7 @@ impl StreamReader {
 }
 
 /// Describes the messages of one device in a batch.
-pub(super) fn describe(
+fn describe(
     commitment: Commitment,
     device: &Device,
     messages: Vec<DatedMessage>,

@@ -2,6 +2,7 @@
 //!
 //! [`ItemPeriod::request`](crate::ItemPeriod::request) lists the devices and times in [`Streams`]. In one *pass* over its
 //! stores, the caller then gives each device its messages.
+mod originals;
 mod public;
 mod reach;
 
@@ -10,6 +11,7 @@ pub use reach::{DeviceEdge, ListedDevices, Neighbors, Share};
 pub(crate) use reach::{Narrowing, Reach};
 
 use alloy_primitives::B256;
+use originals::Originals;
 use pervade_contracts::{
     ISemantics::TrustLevel,
     agreements::{Item, Source},
@@ -20,9 +22,13 @@ use pervade_readings::{
 };
 use pervade_rules::Rules;
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
 };
 
 /// The most values that one pass keeps, at about 170 bytes each. A message without a value counts as one.
@@ -34,6 +40,8 @@ pub const PASS_VALUES_MAX: usize = 1 << 20;
 /// A device's owner can send any number of replays and of messages with another key. If they counted against
 /// [`PASS_VALUES_MAX`], it could turn a proved breach into a failure of the terms.
 const STRAY_VALUES_MAX: usize = 1 << 16;
+/// The most channels of a device for which comparing each with each value is faster than looking the values up.
+const FEW_CHANNELS: usize = 8;
 const STRAY_REASON: &str = "the message is one of very many that are replays, or lack the required key, trust or time";
 
 /// Returns what the messages of a source must have.
@@ -66,16 +74,32 @@ impl Channel {
     pub fn of(source: &Source) -> Self {
         Self { subject: source.subject, property: source.property }
     }
+
+    /// Returns whether this channel of a source has the values of a message's channel.
+    fn takes(&self, own: &Self) -> bool {
+        self.property == own.property && (self.subject == own.subject || self.subject.is_zero())
+    }
 }
 
 /// The number of values that a pass has kept.
 #[derive(Default)]
 pub struct Budget {
     values: AtomicUsize,
-    strays: AtomicUsize,
+    strays: Arc<AtomicUsize>,
 }
 
 impl Budget {
+    /// Returns a budget for one thread, which counts its values apart. A shared count would make the cores take turns.
+    #[must_use]
+    pub fn branch(&self) -> Self {
+        Self { values: AtomicUsize::new(0), strays: self.strays.clone() }
+    }
+
+    /// Takes over the values that a [branch](Self::branch) has counted.
+    pub fn absorb(&self, branch: &mut Self) {
+        self.values.fetch_add(std::mem::take(branch.values.get_mut()), Ordering::Relaxed);
+    }
+
     /// Returns the number of values that count against [`PASS_VALUES_MAX`].
     pub fn values(&self) -> usize {
         self.values.load(Ordering::Relaxed)
@@ -148,8 +172,8 @@ pub struct DeviceMessages {
     continuations: BTreeSet<(B256, B256)>,
     /// The least trust that any of its sources requires, by the hash of their key.
     least_trust: BTreeMap<Option<B256>, u8>,
-    /// The index in each channel of the first authentic message with a sequence number and a time.
-    originals: BTreeMap<Channel, BTreeMap<(u64, u64), usize>>,
+    /// The originals of each channel. It has the same keys as `channels`.
+    originals: BTreeMap<Channel, Originals>,
 }
 
 /// The devices of one private stream, or the public ones.
@@ -172,6 +196,7 @@ pub(crate) fn want(devices: &mut Devices, source: &Source, span_ms: &RangeInclus
     let device = devices.entry(device_of(source)).or_insert_with(empty);
     device.span_ms = join(device.span_ms.clone(), span_ms.clone());
     device.channels.entry(Channel::of(source)).or_default();
+    device.originals.entry(Channel::of(source)).or_default();
     device.mappings.insert(source.mappingId);
     let Provenance { key, trust, .. } = required_by(source);
     device.least_trust.entry(key).and_modify(|least| *least = trust.min(*least)).or_insert(trust);
@@ -201,7 +226,10 @@ impl DeviceMessages {
             return Ok(());
         }
         let mut used = BTreeSet::new();
-        used.extend(self.channels.values().flatten().map(|message| message.provenance.mapping));
+        for messages in self.channels.values() {
+            let runs = messages.chunk_by(|a, b| a.provenance.mapping == b.provenance.mapping);
+            used.extend(runs.filter_map(|run| Some(run.first()?.provenance.mapping)));
+        }
         for later in used {
             for &earlier in self.mappings.iter().filter(|earlier| **earlier != later) {
                 if continues(later, earlier)? {
@@ -213,12 +241,13 @@ impl DeviceMessages {
     }
 
     /// Returns the messages of a source within its reach. Those of a continuation have the source's own mapping.
-    pub(crate) fn messages_for(&self, source: &Source, reach: &Reach) -> Vec<Message> {
-        let all = self.channels.get(&Channel::of(source)).into_iter().flatten();
-        let mut messages = Vec::from_iter(all.filter(|message| reach.has(message)).cloned());
-        for Message { provenance, .. } in &mut messages {
-            if self.continuations.contains(&(provenance.mapping, source.mappingId)) {
-                provenance.mapping = source.mappingId;
+    pub(crate) fn messages_for(&self, source: &Source, reach: &Reach) -> Vec<Cow<'_, Message>> {
+        let all = self.channels.get(&Channel::of(source)).map_or(&[][..], Vec::as_slice);
+        let mut messages = Vec::with_capacity(all.len());
+        messages.extend(all.iter().filter(|message| reach.has(message)).map(Cow::Borrowed));
+        for message in &mut messages {
+            if self.continuations.contains(&(message.provenance.mapping, source.mappingId)) {
+                message.to_mut().provenance.mapping = source.mappingId;
             }
         }
         messages
@@ -235,39 +264,41 @@ impl DeviceMessages {
             return;
         };
 
-        let mut found = BTreeMap::<Channel, Vec<Sample>>::new();
-        for (own, sample) in values {
-            let any = (!own.subject.is_zero()).then_some(Channel { subject: B256::ZERO, ..*own });
-            for channel in any.iter().chain([own]).filter(|channel| self.channels.contains_key(channel)) {
-                found.entry(*channel).or_default().push(*sample);
-            }
-        }
         // A numbered message without the property still shows that its number is not missing.
-        if sequence.is_some() && !uses_arrival && self.span_ms.contains(&time_ms) {
-            self.channels.keys().for_each(|channel| _ = found.entry(*channel).or_default());
-        }
-
+        let fills_number = sequence.is_some() && !uses_arrival && self.span_ms.contains(&time_ms);
         // Replays and messages that are not authentic have a budget of their own, so that they cannot use up that of
         // the others.
         let suffices = |key| self.least_trust.get(&key).is_some_and(|least| provenance.trust >= *least);
         let is_authentic = suffices(None) || (!uses_arrival && suffices(provenance.key));
+
         let mut is_dropped = false;
-        for (channel, mut samples) in found {
-            if samples.is_empty() || samples.iter().any(|it| self.span_ms.contains(&it.time_ms)) {
-                let size = samples.len().max(1);
-                let kept = self.channels.entry(channel).or_default();
-                samples.shrink_to_fit();
-                let message = Message { provenance, sequence, time_ms, uses_arrival, samples };
-                let originals = self.originals.entry(channel).or_default();
-                let is_replay =
-                    |number| kept.get(*originals.entry((number, time_ms)).or_insert(kept.len())) == Some(&message);
-                if is_authentic && !sequence.is_some_and(is_replay) {
-                    budget.values.fetch_add(size, Ordering::Relaxed);
-                } else if budget.strays.fetch_add(size, Ordering::Relaxed).saturating_add(size) > STRAY_VALUES_MAX {
-                    is_dropped = true;
-                    continue;
-                }
-                kept.push(message);
+        let mut keep = |kept: &mut Vec<Message>, originals: &mut Originals, samples: Vec<Sample>| {
+            let is_needed = match samples.as_slice() {
+                [] => fills_number,
+                samples => samples.iter().any(|it| self.span_ms.contains(&it.time_ms)),
+            };
+            if !is_needed {
+                return;
+            }
+            let size = samples.len().max(1);
+            let message = Message { provenance, sequence, time_ms, uses_arrival, samples };
+            let is_replay = |number| kept.get(originals.first((time_ms, number), kept.len())) == Some(&message);
+            if is_authentic && !sequence.is_some_and(is_replay) {
+                budget.values.fetch_add(size, Ordering::Relaxed);
+            } else if budget.strays.fetch_add(size, Ordering::Relaxed).saturating_add(size) > STRAY_VALUES_MAX {
+                is_dropped = true;
+                return;
+            }
+            kept.push(message);
+        };
+
+        if self.channels.len() <= FEW_CHANNELS {
+            for ((channel, kept), originals) in self.channels.iter_mut().zip(self.originals.values_mut()) {
+                keep(kept, originals, samples_of(channel, values));
+            }
+        } else {
+            for (channel, samples) in grouped(&self.channels, values, fills_number) {
+                keep(self.channels.entry(channel).or_default(), self.originals.entry(channel).or_default(), samples);
             }
         }
 
@@ -275,6 +306,34 @@ impl DeviceMessages {
             self.rejected.entry(STRAY_REASON).or_default().add(time_ms);
         }
     }
+}
+
+/// Returns the samples of one channel, without spare capacity.
+fn samples_of(channel: &Channel, values: &[(Channel, Sample)]) -> Vec<Sample> {
+    let own = || values.iter().filter(|(own, _)| channel.takes(own)).map(|(_, sample)| *sample);
+    let mut samples = Vec::with_capacity(own().count());
+    samples.extend(own());
+    samples
+}
+
+/// Returns the samples of each channel that has any, or of all channels.
+fn grouped(
+    channels: &BTreeMap<Channel, Vec<Message>>,
+    values: &[(Channel, Sample)],
+    has_all: bool,
+) -> BTreeMap<Channel, Vec<Sample>> {
+    let mut found = BTreeMap::<Channel, Vec<Sample>>::new();
+    if has_all {
+        found.extend(channels.keys().map(|channel| (*channel, Vec::new())));
+    }
+    for (own, sample) in values {
+        let any = (!own.subject.is_zero()).then_some(Channel { subject: B256::ZERO, ..*own });
+        for channel in any.iter().chain([own]).filter(|channel| channels.contains_key(channel)) {
+            found.entry(*channel).or_default().push(*sample);
+        }
+    }
+    found.values_mut().for_each(Vec::shrink_to_fit);
+    found
 }
 
 #[cfg(test)]
@@ -289,8 +348,9 @@ mod tests {
     fn nearly_full() -> (DeviceMessages, Budget) {
         let channels = [(CHANNEL, Vec::new())].into();
         let least_trust = [(SIGNED.key, SIGNED.trust)].into();
-        let (rejected, mappings, continuations, originals) = Default::default();
-        let budget = Budget { values: (PASS_VALUES_MAX - 1).into(), strays: (STRAY_VALUES_MAX - 1).into() };
+        let originals = [(CHANNEL, Originals::default())].into();
+        let (rejected, mappings, continuations) = Default::default();
+        let budget = Budget { values: (PASS_VALUES_MAX - 1).into(), strays: Arc::new((STRAY_VALUES_MAX - 1).into()) };
         (DeviceMessages { span_ms: 5..=9, channels, rejected, mappings, continuations, least_trust, originals }, budget)
     }
 
@@ -307,6 +367,30 @@ mod tests {
             budget.is_exceeded()
         });
         assert_eq!((exceeded, device.channels[&CHANNEL].len()), ([false, false, false, true, true], 2));
+    }
+
+    #[test]
+    fn a_branch_shares_the_strays_and_hands_over_its_values() {
+        let (mut device, budget) = nearly_full();
+        let mut branch = budget.branch();
+        [5, 6, 5, 5].into_iter().for_each(|time_ms| device.add(&signed(time_ms), &branch));
+        assert_eq!((budget.is_exceeded(), device.rejected[STRAY_REASON].count), (false, 1));
+        budget.absorb(&mut branch);
+        assert_eq!((budget.values(), branch.values()), (PASS_VALUES_MAX + 1, 0));
+    }
+
+    #[test]
+    fn few_and_many_channels_get_the_same_samples() {
+        let all = Vec::from_iter(
+            (0..9).map(|it| Channel { subject: B256::with_last_byte(it / 3), property: B256::with_last_byte(it % 3) }),
+        );
+        let channels = BTreeMap::from_iter(all.iter().step_by(2).map(|channel| (*channel, Vec::new())));
+        for subset in 0..1 << all.len() {
+            let chosen = all.iter().zip(0..).filter(|(_, index)| subset >> index & 1 == 1);
+            let values = Vec::from_iter(chosen.map(|(channel, index)| (*channel, signed(index).values[0].1)));
+            let few = channels.keys().map(|channel| (*channel, samples_of(channel, &values)));
+            assert_eq!(BTreeMap::from_iter(few), grouped(&channels, &values, true), "{subset:b}");
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use alloy_primitives::B256;
 use pervade_attestation::PublicKey;
 use pervade_contracts::{Rules, key_hash, sequence::boot};
 use pervade_semantics::TimeSource;
-use std::{collections::BTreeMap, fmt, ops::RangeInclusive};
+use std::{borrow::Borrow, collections::BTreeMap, fmt, ops::RangeInclusive};
 
 /// The mapping, trust and key that a message has, or that a source requires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -76,15 +76,15 @@ impl Exchange {
 
 /// The original device of a source, or a declared successor.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Segment {
+pub struct Segment<M = Message> {
     /// The Unix second after which a successor serves. It is zero for the original device.
     pub from: u64,
     /// What the messages must have.
     pub required: Provenance,
     /// The values at `from`, if a counter does not simply continue.
     pub exchange: Option<Exchange>,
-    /// The device's messages, in any order.
-    pub messages: Vec<Message>,
+    /// The device's messages, in any order. They can be borrowed.
+    pub messages: Vec<M>,
 }
 
 /// The time that a series covers, in Unix seconds.
@@ -185,13 +185,13 @@ struct Run {
 }
 
 /// Builds the series of a source from its original device and its successors, in the order of [`Segment::from`].
-pub fn build(segments: &[Segment], window: Window, rules: &Rules) -> Series {
+pub fn build<M: Borrow<Message>>(segments: &[Segment<M>], window: Window, rules: &Rules) -> Series {
     let mut readings = Vec::new();
     let mut left_out = Vec::new();
     let mut counted = Vec::new();
     for (index, segment) in segments.iter().enumerate() {
         // A reading in the very second of an exchange could be from either meter.
-        let until = |next: &Segment| next.from.saturating_sub(next.exchange.is_some().into());
+        let until = |next: &Segment<M>| next.from.saturating_sub(next.exchange.is_some().into());
         let service = segment.from.saturating_add(1)..=segments.get(index.saturating_add(1)).map_or(u64::MAX, until);
         let candidates = candidates(segment, |time| service.contains(&time), window, &mut left_out);
         let mut own = merge(&candidates, &mut left_out);
@@ -247,7 +247,7 @@ impl Provenance {
 
 /// Returns the sorted samples of a device that count.
 fn candidates(
-    segment: &Segment,
+    segment: &Segment<impl Borrow<Message>>,
     serves: impl Fn(u64) -> bool,
     window: Window,
     left_out: &mut Vec<LeftOut>,
@@ -258,13 +258,14 @@ fn candidates(
         [] => span.contains(&it.time_ms),
         samples => samples.iter().any(|sample| span.contains(&sample.time_ms)),
     };
-    let mut messages: Vec<_> = segment.messages.iter().filter(matters).collect();
+    let mut messages = Vec::with_capacity(segment.messages.len());
+    messages.extend(segment.messages.iter().map(Borrow::borrow).filter(matters));
     // Numbers are followed in the order of time, so those from before a restart cannot fill a gap after it.
     messages.sort_by_key(|it| (it.time_ms, it.sequence));
 
     // A run is a series of consecutive sequence numbers within one boot. Only a message whose samples are all valid
     // extends it.
-    let mut found = Vec::new();
+    let mut found = Vec::with_capacity(messages.len());
     let mut boots = BTreeMap::<u32, (u64, Run)>::new();
     for (id, copies) in messages.chunk_by(|a, b| (a.time_ms, a.sequence) == (b.time_ms, b.sequence)).enumerate() {
         let is_whole = |message: &&&Message| {

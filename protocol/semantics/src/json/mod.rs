@@ -3,6 +3,7 @@
 //! Where the RFC leaves a choice, the parser is strict. It rejects duplicate keys, unpaired surrogate escapes, and
 //! anything other than whitespace after the value. Numbers are restricted only by the limits on digits and exponents.
 //! Mappings fall back to a tolerant parser for the payloads of devices.
+pub(crate) mod outline;
 mod reader;
 mod tolerant;
 mod value;

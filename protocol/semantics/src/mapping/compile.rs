@@ -52,6 +52,7 @@ pub(crate) fn compile(
     }
     let mut mapping = document(model, format, &parsed, "", 0, protocol)?;
     mapping.memory_bytes = mapping.memory_bytes.saturating_add(program.len().saturating_mul(EXPANSION_MAX));
+    mapping.is_plain = mapping.has_only_plain_rules();
     signed::check(&mapping).map(|()| mapping)
 }
 
@@ -156,6 +157,7 @@ pub(super) fn document(
             .saturating_mul(VARIABLE_BYTES)
             .saturating_add(model.memory_bytes())
             .saturating_add(nested_bytes),
+        is_plain: false,
         protocol,
         checksum,
         signature_rule,

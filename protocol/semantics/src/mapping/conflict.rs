@@ -56,13 +56,20 @@ pub(super) fn reject_counters(
     let counters: Vec<_> = properties.iter().filter(|it| it.is_counter).map(|it| it.id).collect();
     // Readings of different times can share a substitute time, and bills do not count them.
     let is_checked = |it: &Observation| it.time_source != TimeSource::Fallback && counters.contains(&it.property);
-    let checked: Vec<_> = decoded.observations.iter().filter(|it| is_checked(it)).collect();
+    let mut checked: Vec<_> = decoded.observations.iter().filter(|it| is_checked(it)).collect();
     if checked.len() < 2 {
         return Ok(());
     }
 
     work.spend(work.prices.step, checked.len())?;
-    let conflicts = find(checked);
+
+    // Conflicts are rare, and sorting rules them out for less than it costs to list them.
+    checked.sort_unstable_by(|a, b| (a.time_ms, &a.property, &a.subject).cmp(&(b.time_ms, &b.property, &b.subject)));
+    if checked.array_windows().all(|[a, b]| a.number == b.number || key(a) != key(b)) {
+        return Ok(());
+    }
+
+    let conflicts = find(decoded.observations.iter().filter(|it| is_checked(it)));
     for (position, property) in properties.iter().enumerate() {
         let Some(found) = describe(&conflicts, property) else { continue };
         let reason = Error::InvalidValue { needed: "a counter without conflicting values", found };

@@ -21,6 +21,7 @@ impl Mapping {
         let Self {
             protocol: _,
             memory_bytes: _,
+            is_plain: _,
             now_at: _,
             model,
             checksum,

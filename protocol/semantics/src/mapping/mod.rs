@@ -176,6 +176,8 @@ pub struct Mapping {
     /// The rules of the protocol version that defined the mapping.
     protocol: &'static Rules,
     memory_bytes: usize,
+    /// Whether ordinary payloads can take the shortcut of `run/plain`.
+    is_plain: bool,
     checksum: Checksum,
     /// The location of a meter's own signature.
     signature_rule: Option<SignatureRule>,

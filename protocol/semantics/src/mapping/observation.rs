@@ -87,10 +87,7 @@ impl Observation {
             }
             ValueKind::Position => {
                 let (latitude, longitude) = unpack(self.number);
-                let limit = RIGHT_ANGLE.unsigned_abs();
-                is_number(POSITION_EXPONENT)
-                    && latitude.unsigned_abs() <= limit
-                    && longitude.unsigned_abs() <= limit.saturating_mul(2)
+                is_number(POSITION_EXPONENT) && position(latitude, longitude).is_some()
             }
             ValueKind::Bool => is_number(0) && (self.number.is_zero() || self.number == I256::ONE),
             ValueKind::Text => is_data() && std::str::from_utf8(&self.data).is_ok(),
@@ -102,6 +99,21 @@ impl Observation {
     /// Returns the numeric value in the property's unit.
     pub(crate) fn rational(&self) -> Result<Rational, Error> {
         Ok(Decimal::new(from_i256(self.number), i32::from(self.exponent))?.to_rational())
+    }
+}
+
+/// Returns an observation of a property that has no value, subject or time yet.
+pub(super) fn unset(property: &Property) -> Observation {
+    Observation {
+        subject: B256::ZERO,
+        property: property.id,
+        kind: property.kind,
+        number: I256::ZERO,
+        exponent: 0,
+        data: Vec::new(),
+        unit: property.unit.clone(),
+        time_ms: 0,
+        time_source: TimeSource::Message,
     }
 }
 
@@ -118,17 +130,7 @@ pub(crate) fn observe(
     work: &mut Work<'_>,
 ) -> Result<Observation, Error> {
     let kind = |needed| Error::InvalidValue { needed, found: raw_value.describe() };
-    let mut observation = Observation {
-        subject: B256::ZERO,
-        property: property.id,
-        kind: property.kind,
-        number: I256::ZERO,
-        exponent: 0,
-        data: Vec::new(),
-        unit: property.unit.clone(),
-        time_ms: 0,
-        time_source: TimeSource::Message,
-    };
+    let mut observation = unset(property);
 
     match property.kind {
         ValueKind::Number => {
@@ -186,17 +188,14 @@ pub(crate) fn observe_position(property: &Property, degrees: [&Rational; 2]) -> 
         *slot = number.ok_or_else(|| out_of_range(degrees, bound))?;
     }
     let [latitude, longitude] = scaled;
-    Ok(Observation {
-        subject: B256::ZERO,
-        property: property.id,
-        kind: ValueKind::Position,
-        number: pack(latitude, longitude),
-        exponent: POSITION_EXPONENT,
-        data: Vec::new(),
-        unit: property.unit.clone(),
-        time_ms: 0,
-        time_source: TimeSource::Message,
-    })
+    Ok(Observation { number: pack(latitude, longitude), exponent: POSITION_EXPONENT, ..unset(property) })
+}
+
+/// Packs a latitude and a longitude in units of 1e-7 degree, if they are in range.
+pub(super) fn position(latitude: i128, longitude: i128) -> Option<I256> {
+    let limit = RIGHT_ANGLE.unsigned_abs();
+    let is_in_range = latitude.unsigned_abs() <= limit && longitude.unsigned_abs() <= limit.saturating_mul(2);
+    is_in_range.then(|| pack(latitude, longitude))
 }
 
 /// Builds the error that names the bound that a value violates.

@@ -10,6 +10,7 @@ use crate::{
     error::Error,
     expression::Expression,
     json::DocumentValue,
+    jsonpath::Path,
     limits::TEXT_BYTES_MAX,
     meter::Work,
     number::{Decimal, Rational},
@@ -333,6 +334,31 @@ impl Operand {
             number = work.calculate(Rational::add, &number, add)?;
         }
         Ok(Some(RawValue::Number(number)))
+    }
+
+    /// Returns the path of an operand that selects a value in a tree.
+    pub(super) fn path(&self) -> Option<&Path> {
+        if let OperandSource::Select(Selector::Tree(path)) = &self.source { Some(path) } else { None }
+    }
+
+    /// Returns the [path](Self::path), unless the operand has other transformations than `scale` and `add`.
+    pub(super) fn plain_path(&self) -> Option<&Path> {
+        match self {
+            Self {
+                aggregate: None,
+                part: None,
+                point: None,
+                default: None,
+                missing: None,
+                names: None,
+                table: None,
+                absent,
+                source: _,
+                scale: _,
+                add: _,
+            } if absent.is_empty() => self.path(),
+            _ => None,
+        }
     }
 
     /// Returns the selectors that the operand reads.

@@ -4,12 +4,14 @@
 mod binary;
 mod decimal;
 mod rational;
+mod small;
 pub(crate) mod transcendental;
 
 pub(crate) use binary::to_float64;
 pub use binary::{float16, float32, float64};
 pub use decimal::Decimal;
 pub use rational::{Rational, Rounding};
+pub(crate) use small::SmallRational;
 
 use crate::error::Error;
 use num_bigint::BigInt;

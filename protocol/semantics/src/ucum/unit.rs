@@ -6,7 +6,7 @@ use super::{
 use crate::{
     error::Error,
     limits::{UNIT_BITS_MAX, UNIT_EXPONENT_MAX},
-    number::{Decimal, Rational, Rounding},
+    number::{Decimal, Rational, Rounding, SmallRational},
 };
 use num_bigint::BigInt;
 use std::collections::BTreeMap;
@@ -112,6 +112,12 @@ impl Conversion {
     pub fn apply(&self, number: &Rational) -> Result<Rational, Error> {
         let product = number.multiply(&self.factor)?;
         if self.offset.is_zero() { Ok(product) } else { product.add(&self.offset) }
+    }
+
+    /// Does the same as [`Self::apply`], or returns `None` if a number does not fit.
+    pub(crate) fn apply_small(&self, number: SmallRational) -> Option<SmallRational> {
+        let product = number.multiply(SmallRational::of(&self.factor)?)?;
+        if self.offset.is_zero() { Some(product) } else { product.add(SmallRational::of(&self.offset)?) }
     }
 
     /// Returns the inverse conversion.

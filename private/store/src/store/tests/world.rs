@@ -236,13 +236,25 @@ impl World {
         let paged = all_pages(limit, |last| store.messages(stream, batches.clone(), last.map(|m| m.position), limit));
         assert!(paged.iter().eq(visible.iter().filter(|m| batches.contains(&m.position.batch))));
 
-        let tags = self.devices.iter().step_by(limit).map(|it| it.tag).collect();
+        let tags = Vec::from_iter(self.devices.iter().step_by(limit).map(|it| it.tag));
         let mut scanned = Vec::new();
-        let keep = |messages: &[StoredMessage]| {
-            scanned.extend_from_slice(messages);
-            Ok::<_, Error>(std::ops::ControlFlow::Continue(()))
-        };
-        store.scan(stream, &tags, &batches, &times_ms, keep).unwrap();
+        if let Some(scan) = store.scan(stream, &tags, &batches, times_ms.clone()).unwrap() {
+            let mut visitors = Vec::from_iter(tags.chunks(3).map(|own| (own, scan.visitor(own).unwrap())));
+            while !scan.is_finished() {
+                for batch in scan.load(1_000 * limit).unwrap() {
+                    for (own, visitor) in &mut visitors {
+                        let keep = |index: usize, stored: &StoredMessage| {
+                            assert_eq!(own[index], stored.position.device);
+                            scanned.push(stored.clone());
+                            Ok::<_, Error>(std::ops::ControlFlow::Continue(()))
+                        };
+                        assert!(visitor.visit(&batch, keep).unwrap().is_continue());
+                    }
+                }
+            }
+        }
+        // The order of the devices within a batch is open, but that of one device's messages is not.
+        scanned.sort_by_key(|m| (m.position.batch, m.position.device));
         let expected =
             paged.iter().filter(|m| tags.contains(&m.position.device) && times_ms.contains(&m.message.time_ms));
         assert!(scanned.iter().eq(expected));

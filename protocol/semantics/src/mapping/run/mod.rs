@@ -1,4 +1,5 @@
 //! Applies a compiled mapping to a payload.
+mod plain;
 mod signed;
 
 use super::{
@@ -31,6 +32,7 @@ use crate::{
     text::Line,
 };
 use alloy_primitives::B256;
+use plain::Stop;
 use signed::SignedRecord;
 use std::collections::BTreeSet;
 
@@ -69,6 +71,16 @@ pub(super) fn run(
         return Err(Error::limit("bytes of a payload", work.limits.payload_bytes_max));
     }
 
+    if mapping.is_plain && steps.is_none() {
+        match plain::run(mapping, subject, payload, clock, &mut work) {
+            Ok(observations) => {
+                return without_conflicts(mapping, DecodedPayload { observations, ..Default::default() }, &mut work);
+            }
+            Err(Stop::Unpaid(error)) => return Err(*error),
+            Err(Stop::Unusual) => work.start_over(),
+        }
+    }
+
     let defaults = RuleDefaults { given: subject, subjects: vec![subject], native_time: None, clock };
     let mut decoded = DecodedPayload::default();
     let mut signed = SignedRecord::default();
@@ -84,11 +96,22 @@ pub(super) fn run(
         }
         outcome => outcome?,
     }
-    conflict::reject_counters(mapping, &mut decoded, &mut work)?;
+    let decoded = without_conflicts(mapping, decoded, &mut work)?;
+    if mapping.is_signed() {
+        return Ok(DecodedPayload { signed: Some(signed.finish(&decoded)?), ..decoded });
+    }
+    Ok(decoded)
+}
+
+/// Rejects conflicting counters. If values were rejected and none was accepted, it fails with the first reason.
+fn without_conflicts(
+    mapping: &Mapping,
+    mut decoded: DecodedPayload,
+    work: &mut Work<'_>,
+) -> Result<DecodedPayload, Error> {
+    conflict::reject_counters(mapping, &mut decoded, work)?;
     match decoded.rejected.first() {
-        // If values were rejected and none was accepted, fail with the first reason.
         Some(first) if decoded.observations.is_empty() => Err(first.reason.clone()),
-        _ if mapping.is_signed() => Ok(DecodedPayload { signed: Some(signed.finish(&decoded)?), ..decoded }),
         _ => Ok(decoded),
     }
 }

@@ -1,12 +1,15 @@
 //! An EVM interpreter without a chain.
+mod loops;
+
 use crate::{Bill, Input, PARTS_MAX, call::abi};
 use alloy_primitives::{B256, Bytes, hex, keccak256};
 use alloy_sol_types::{Panic, Revert, SolCall, SolError};
+use loops::Loops;
 use pervade_contracts::agreements::PERIODS_MAX;
 use pervade_rules::{ProtocolVersion, Rules};
 use revm::{
     bytecode::{Bytecode, OpCode, opcode as op},
-    context_interface::host::DummyHost,
+    context_interface::{Host, host::DummyHost},
     interpreter::{
         CallInput, GasTable, InputsImpl, Instruction, InstructionResult, InstructionTable, Interpreter,
         InterpreterAction, SharedMemory, instruction_table,
@@ -17,7 +20,9 @@ use revm::{
     primitives::hardfork::SpecId,
 };
 use std::{
+    cell::RefCell,
     fmt,
+    rc::Rc,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -254,24 +259,9 @@ impl Terms {
     pub fn call_with_readings(&self, calldata: Bytes, readings: usize) -> Result<Bytes, Failure> {
         let limits = &self.rules.terms;
         let gas = limits.gas_base.saturating_add(limits.gas_per_reading.saturating_mul(readings as u64));
-        let fork = Fork::of(self.rules);
-        let input = InputsImpl { input: CallInput::Bytes(calldata), ..Default::default() };
-        let code = ExtBytecode::new_with_hash(self.code.clone(), self.hash);
-        let mut interpreter =
-            Interpreter::<EthInterpreter>::new(SharedMemory::new(), code, input, true, fork.spec, gas);
-        let mut host = DummyHost::new(fork.spec);
-
-        let mut next_check = gas.saturating_sub(limits.gas_base);
-        let result = loop {
-            if let Err(result) = interpreter.step(&INSTRUCTIONS, &fork.gas, &mut host) {
-                break result;
-            }
-            if interpreter.gas.remaining() < next_check {
-                next_check = interpreter.gas.remaining().saturating_sub(limits.gas_base);
-                if self.is_interrupted() {
-                    return Err(Failure::OutOfGas(gas.saturating_sub(interpreter.gas.remaining())));
-                }
-            }
+        let (mut interpreter, result) = self.interpret(Fork::of(self.rules), calldata, gas, true);
+        let Some(result) = result else {
+            return Err(Failure::OutOfGas(gas.saturating_sub(interpreter.gas.remaining())));
         };
 
         if interpreter.bytecode.action().is_none() {
@@ -294,6 +284,48 @@ impl Terms {
             }
             other => Err(Failure::Halted(format!("{other:?}"))),
         }
+    }
+
+    /// Runs the code until it ends, or until it is interrupted and so has no result.
+    fn interpret(
+        &self,
+        fork: &Fork,
+        calldata: Bytes,
+        gas: u64,
+        uses_traces: bool,
+    ) -> (Interpreter<EthInterpreter>, Option<InstructionResult>) {
+        let input = InputsImpl { input: CallInput::Bytes(calldata.clone()), ..Default::default() };
+        let code = ExtBytecode::new_with_hash(self.code.clone(), self.hash);
+        let buffer = Rc::new(RefCell::new(Vec::new()));
+        let memory = SharedMemory::new_with_buffer(buffer.clone());
+        let mut interpreter = Interpreter::<EthInterpreter>::new(memory, code, input, true, fork.spec, gas);
+        let mut host = DummyHost::new(fork.spec);
+        let prices = host.gas_params().clone();
+        let mut step =
+            |interpreter: &mut Interpreter<EthInterpreter>| interpreter.step(&INSTRUCTIONS, &fork.gas, &mut host);
+        let mut loops = Loops::new(self.code.original_byte_slice(), &calldata, &buffer, &fork.gas);
+
+        let gas_base = self.rules.terms.gas_base;
+        let mut next_check = gas.saturating_sub(gas_base);
+        let result = loop {
+            if interpreter.bytecode.opcode() == op::JUMPDEST
+                && uses_traces
+                && loops.is_hot(interpreter.bytecode.pc())
+                && let Err(result) = loops.advance(&mut interpreter, &prices, next_check, &mut step)
+            {
+                break Some(result);
+            }
+            if let Err(result) = step(&mut interpreter) {
+                break Some(result);
+            }
+            if interpreter.gas.remaining() < next_check {
+                next_check = interpreter.gas.remaining().saturating_sub(gas_base);
+                if self.is_interrupted() {
+                    break None;
+                }
+            }
+        };
+        (interpreter, result)
     }
 }
 
