@@ -18,19 +18,6 @@ const KEYS_TERM: &str = "pervade:deviceKeys";
 const KEY_PAGE_TERM: &str = "pervade:keyPage";
 /// The member of a description that has the lists of gateways during a handover.
 const HANDOVER_TERM: &str = "pervade:handover";
-/// The member of a description that has the [`Join`] of each gateway that was added after the registration.
-const JOINS_TERM: &str = "pervade:joins";
-
-/// The addition of a gateway to a stream. It tells a gateway that it has been away, even if its journal does not.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Join {
-    /// The latest block at the time, which tells one addition from the next.
-    pub block: u64,
-    /// The gateway's sequence number at the time. A later one shows that the gateway has dealt with its absence.
-    pub sequence: u64,
-    /// The gateways that have left in the same step. One of them may be the same gateway with its previous key.
-    pub replaced: Vec<Address>,
-}
 
 /// What the owner's nodes and gateways know of a private stream. The chain stores only its [hash](Self::hash).
 ///
@@ -139,33 +126,6 @@ impl Definition {
         self.set_term(HANDOVER_TERM, lists.iter().map(list).collect())
     }
 
-    /// Returns the last addition of each gateway that has one.
-    pub fn joins(&self) -> BTreeMap<Address, Join> {
-        let parse = |(gateway, join): (&String, &Value)| {
-            let replaced = join["replaced"].as_array()?.iter().map(|it| it.as_str()?.parse().ok());
-            let replaced = replaced.collect::<Option<_>>()?;
-            let join = Join { block: join["block"].as_u64()?, sequence: join["sequence"].as_u64()?, replaced };
-            Some((gateway.parse().ok()?, join))
-        };
-        let joins = self.term(JOINS_TERM).unwrap_or_default();
-        joins.as_object().into_iter().flatten().filter_map(parse).collect()
-    }
-
-    /// Writes the [additions of gateways](Self::joins) into the description.
-    ///
-    /// # Errors
-    /// Returns an error if the description is not a JSON object.
-    pub fn set_joins(&mut self, joins: &BTreeMap<Address, Join>) -> Result<(), Invalid> {
-        if self.joins() == *joins {
-            return Ok(());
-        }
-        let entry = |(gateway, join): (&Address, &Join)| {
-            let replaced = Vec::from_iter(join.replaced.iter().map(Address::to_string));
-            (gateway.to_string(), json!({ "block": join.block, "sequence": join.sequence, "replaced": replaced }))
-        };
-        self.set_term(JOINS_TERM, joins.iter().map(entry).collect())
-    }
-
     /// Returns a member of the description.
     pub(crate) fn term(&self, name: &str) -> Option<Value> {
         self.description
@@ -189,7 +149,7 @@ impl Definition {
         let Ok(mut description) = serde_json::from_str::<Map<_, _>>(&self.description) else {
             return self.description.clone();
         };
-        let omitted = [KEYS_TERM, KEY_PAGE_TERM, HANDOVER_TERM, JOINS_TERM, enrollment::TERM];
+        let omitted = [KEYS_TERM, KEY_PAGE_TERM, HANDOVER_TERM, enrollment::TERM];
         description.retain(|term, _| !omitted.contains(&term.as_str()));
         Value::Object(description).to_string()
     }
@@ -365,21 +325,6 @@ pub(crate) fn check_id(id: &str) -> Result<(), Invalid> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn joins_change_the_hash_but_not_what_a_gateway_subscribes_to() {
-        let plain = Definition::generate(Address::ZERO, "urn:x".into(), "{}".into(), false);
-        let mut definition = plain.clone();
-        definition.set_joins(&BTreeMap::new()).unwrap();
-        assert_eq!(definition.hash(), plain.hash());
-
-        let join = Join { block: 7, sequence: 3, replaced: vec![Address::repeat_byte(0xbb)] };
-        let joins = BTreeMap::from([(Address::repeat_byte(0xaa), join)]);
-        definition.set_joins(&joins).unwrap();
-        assert_eq!(Definition::decode(&definition.encode()).unwrap().joins(), joins);
-        assert_ne!(definition.hash(), plain.hash());
-        assert_eq!(definition.gateway_description(), plain.description);
-    }
 
     #[test]
     fn a_value_must_end_at_the_first_separator() {

@@ -32,7 +32,7 @@ mod time;
 pub use batch::{
     Commitment, DeviceProof, Exceptions, Header, Leaf, Presence, SaltedMessage, Scope, Tombstone, trie_leaves,
 };
-pub use definition::{Definition, Device, Join, check_separators};
+pub use definition::{Definition, Device, check_separators};
 pub use enrollment::Enrollment;
 pub use error::{Error, Invalid};
 pub use limits::*;
