@@ -25,7 +25,7 @@ use std::{cell::RefCell, collections::BTreeMap};
 use trace::{Machine, Registers, Trace};
 
 /// The visit of a `JUMPDEST` at which a round is recorded. If that fails, the count wraps around before the next attempt.
-const HOT_VISITS: u8 = 12;
+const HOT_VISITS: u8 = 24;
 /// The count of a `JUMPDEST` that has a trace.
 const HAS_TRACE: u8 = u8::MAX;
 /// The most instructions that one call records, which bounds the time and the memory that hostile terms can waste.

@@ -6,7 +6,7 @@ use revm::interpreter::instructions::i256::{i256_div, i256_mod};
 pub(super) type Register = u16;
 
 /// An operation on the values `a` and `b`. `a` is the operand that the EVM has on top of its stack.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Kind {
     Add,
     Subtract,

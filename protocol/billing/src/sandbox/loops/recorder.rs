@@ -6,9 +6,9 @@ use super::{
     operation::{Kind, Operation, Register},
     trace::{REGISTERS_MAX, Trace},
 };
-use alloy_primitives::U256;
+use alloy_primitives::{U256, map::HashMap};
 use revm::{bytecode::opcode as op, interpreter::GasTable};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// The most instructions of one round.
 const INSTRUCTIONS_MAX: usize = 1 << 12;
@@ -23,7 +23,7 @@ pub(super) enum Progress {
 }
 
 /// What a register holds.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Value {
     /// The value at this depth of the stack at the start of the round.
     Input(usize),
@@ -39,7 +39,7 @@ pub(super) struct Recorder<'a> {
     /// The value of each register, in the order of execution.
     values: Vec<Value>,
     /// The register of each value, so that none is computed twice.
-    registers: BTreeMap<Value, Register>,
+    registers: HashMap<Value, Register>,
     /// The part of the stack that the round has reached, from the top down.
     stack: VecDeque<Register>,
     inputs: Vec<Register>,

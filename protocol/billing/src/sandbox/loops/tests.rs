@@ -150,9 +150,9 @@ impl Program {
 #[test]
 fn traces_leave_the_same_stack_memory_and_gas_as_the_interpreter() {
     let calldata = Bytes::from_iter((0..2_000_u32).map(|it| (it * it / 7) as u8));
-    let fork = Fork::of(Rules::LATEST);
+    let fork = Fork::of(Rules::V3);
     for seed in 0..3_000 {
-        let terms = Terms::new(Program::random(seed).into(), Rules::LATEST);
+        let terms = Terms::new(Program::random(seed).into(), Rules::V3);
         let gas = if seed % 4 == 0 { 2_000 + 5 * seed } else { 1_000_000 };
         let outcome = |uses_traces| {
             let (interpreter, result) = terms.interpret(fork, calldata.clone(), gas, uses_traces);

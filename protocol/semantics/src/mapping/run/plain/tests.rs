@@ -159,7 +159,8 @@ fn the_shortcut_has_the_results_and_the_charges_of_the_general_run() {
         let rules = Rules::SUPPORTED[random.below(Rules::SUPPORTED.len())];
         let list = Vec::from_iter((0..=random.below(3)).map(|_| random.rule()));
         let document = format!(r#"{{"observations":[{}]}}"#, list.join(","));
-        let mapping = Mapping::compile_with(&model, Format::Json, document.as_bytes(), rules).unwrap();
+        // A few members exclude each other.
+        let Ok(mapping) = Mapping::compile_with(&model, Format::Json, document.as_bytes(), rules) else { continue };
         let general = Mapping { is_plain: false, ..mapping.clone() };
 
         for _ in 0..20 {
@@ -178,5 +179,5 @@ fn the_shortcut_has_the_results_and_the_charges_of_the_general_run() {
             shortcuts += usize::from(is_short);
         }
     }
-    assert!(shortcuts > 2_000, "only {shortcuts} of 20,000 payloads have taken the shortcut");
+    assert!(shortcuts > 2_000, "only {shortcuts} payloads have taken the shortcut");
 }
