@@ -78,8 +78,9 @@ pub(super) async fn unanswered(chain: &Chain, stream: B256, accounts: &[Address]
 async fn last_commitment(chain: &Chain, stream: B256, accounts: &[Address]) -> Result<LastCommitment, GatewayError> {
     let gateways = Vec::from_iter(accounts.iter().map(Address::into_word));
     let topics = json!([Committed::SIGNATURE_HASH, stream, gateways]);
-    let mut filter = json!({ "address": THINGS_ADDRESS, "topics": topics, "limit": "0x1" });
+    let mut cursor = None;
     loop {
+        let filter = json!({ "address": THINGS_ADDRESS, "topics": topics, "limit": "0x1", "cursor": cursor });
         let page: LogPage = chain.rpc("pervade_getLogs", json!([filter])).await?;
         if let Some(log) = page.logs.first() {
             return Ok(LastCommitment::In { block: log.block_number.to() });
@@ -87,7 +88,7 @@ async fn last_commitment(chain: &Chain, stream: B256, accounts: &[Address]) -> R
         if page.next.is_none() {
             return Ok(LastCommitment::NoneSince { block: page.pruned_before.map_or(1, |first| first.to()) });
         }
-        filter["cursor"] = json!(page.next);
+        cursor = page.next;
     }
 }
 
