@@ -71,6 +71,20 @@ fn rules_text(rules: &Rules) -> String {
     format!("{}\n", rules.digest())
 }
 
+/// Describes a write-ahead log that lacks records on which a signature depends.
+fn damaged_log(file: &Path) -> String {
+    format!("{} is damaged; the validator may skip one height", file.display())
+}
+
+/// A write-ahead log that ends before the records of the last signature do. That is damage only while their height is
+/// undecided. The next height then overwrites them, and a power loss can keep any part of that write.
+#[derive(Debug)]
+struct TornLog {
+    file: PathBuf,
+    /// The height of the last signature.
+    height: u64,
+}
+
 /// The result of [`DataDir::check_files`].
 #[derive(Debug)]
 pub struct FileFindings {
@@ -83,14 +97,21 @@ pub struct FileFindings {
     agreements: PathBuf,
     /// The height of the last signature, if the write-ahead log has no record of that height or a later one.
     unlogged_height: Option<u64>,
+    torn_log: Option<TornLog>,
 }
 
 impl FileFindings {
-    /// Adds what only the chain shows: damaged records of agreements, and absent private data and consensus records. Open
-    /// `storage` before reading the files, so that a running node's newest batches do not count.
+    /// Adds what only the chain shows: damaged records of agreements and of consensus, and absent data. Open `storage`
+    /// before reading the files, so that a running node's newest batches do not count.
     pub fn compare_with_chain(&mut self, spec: &ChainSpec, storage: &Storage) {
         check_records(&self.agreements.clone(), spec, storage, self);
-        if let Some(height) = self.unlogged_height.filter(|height| *height > storage.head().number()) {
+        let head = storage.head().number();
+        if let Some(log) = &self.torn_log
+            && log.height > head
+        {
+            self.problems.push(damaged_log(&log.file));
+        }
+        if let Some(height) = self.unlogged_height.filter(|height| *height > head) {
             self.warnings.push(format!(
                 "consensus/{WAL_FILE} lacks the records of height {height}; the validator may skip that height"
             ));
@@ -547,7 +568,8 @@ impl DataDir {
             let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
             problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);
         }
-        Ok(FileFindings { problems, warnings, private, agreements: self.agreements(), unlogged_height: None })
+        let agreements = self.agreements();
+        Ok(FileFindings { problems, warnings, private, agreements, unlogged_height: None, torn_log: None })
     }
 
     /// Reads the stores beside the database, and describes each problem. It changes none of them.
@@ -614,7 +636,12 @@ impl DataDir {
         let (_, wal) = WalFile::open(&mut store)?;
         let lacks_header = wal.torn_bytes > 0 && fs::metadata(&log).is_ok_and(|found| found.len() == wal.torn_bytes);
         if wal.records.len() < state.wal_records as usize && (wal.height == state.height || lacks_header) {
-            findings.problems.push(format!("{} is damaged; the validator may skip one height", log.display()));
+            // A power loss leaves the header, or zeros in a sector that was never written. Other bytes are damage.
+            if lacks_header && !fs::read(&log).is_ok_and(|bytes| bytes.starts_with(&[0])) {
+                findings.problems.push(damaged_log(&log));
+            } else {
+                findings.torn_log = Some(TornLog { file: log, height: state.height });
+            }
         } else if wal.height < state.height && state.wal_records > 0 {
             // The log starts again once a height is decided, and a kill can then leave it without a complete record.
             findings.unlogged_height = Some(state.height);
@@ -688,7 +715,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_log_fails_the_check_unless_a_kill_explains_it() {
+    fn truncated_log_is_noticed_unless_the_signature_has_its_records() {
         let directory = tempfile::tempdir().unwrap();
         let datadir = DataDir::new(directory.path());
         sign(&datadir);
@@ -697,12 +724,14 @@ mod tests {
         for length in 0..=intact.len() {
             // The header has 8 bytes, and each record has 40.
             let expected = match length {
-                0 | 8..48 => (0, Some(7)),
-                1..8 | 48..88 => (1, None),
-                _ => (0, None),
+                0 | 8..48 => (0, Some(7), None),
+                1..8 => (1, None, None),
+                48..88 => (0, None, Some(7)),
+                _ => (0, None, None),
             };
             let findings = check_with(&datadir, &file, &intact[..length]);
-            assert_eq!((findings.problems.len(), findings.unlogged_height), expected, "{length}");
+            let torn_height = findings.torn_log.map(|log| log.height);
+            assert_eq!((findings.problems.len(), findings.unlogged_height, torn_height), expected, "{length}");
         }
     }
 

@@ -4,6 +4,7 @@ use alloy_primitives::{B256, U256};
 use alloy_signer::SignerSync;
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
+use bytes::Bytes;
 use pervade_chainspec::{
     ChainSpec, MemberConfig, NetworkParams, PrecompileActivations, ProtocolVersion, ValidatorConfig,
     params::THINGS_ADDRESS,
@@ -12,6 +13,7 @@ use pervade_consensus::{
     DirectoryStore, SignState,
     sign_state::SignStateFile,
     signing::{ChainIdentity, PublicKey},
+    wal::{WAL_FILE, WalFile},
 };
 use pervade_contracts::IPrivateStreams::registerPrivateCall;
 use pervade_evm_ext::{ProposalAttributes, ProposalTransaction, TransactionSource};
@@ -132,5 +134,41 @@ fn check_warns_of_a_lost_consensus_log_only_at_an_undecided_height() {
         let state = SignState { height, wal_records: 1, ..SignState::default() };
         SignStateFile::create(&mut store, &identity, &PublicKey::ZERO, &state).unwrap();
         assert_eq!(warnings_of(&ledger, &datadir).contains("lacks the records"), height > head);
+    }
+}
+
+#[test]
+fn torn_consensus_log_is_damage_only_at_an_undecided_height() {
+    const SECTOR_BYTES: usize = 512;
+    let (_chain, ledger) = chain();
+    register(&ledger, &Definition::generate(key().address(), "urn:truck:{{ID}}".into(), "{}".into(), true));
+    let head = ledger.head().number();
+    let identity = ChainIdentity { chain_id: 1, genesis_hash: ledger.spec().genesis_hash() };
+    // The first record ends in the first sector, and the second one in the next.
+    let records = [Bytes::from(vec![1_u8; 300]), Bytes::from(vec![2_u8; 300])];
+
+    for height in [head, head + 1] {
+        let directory = tempfile::tempdir().unwrap();
+        let datadir = DataDir::new(directory.path());
+        let file = datadir.consensus().join(WAL_FILE);
+        let mut store = DirectoryStore::open(datadir.consensus()).unwrap();
+        let state = SignState { height, wal_records: 2, ..SignState::default() };
+        SignStateFile::create(&mut store, &identity, &PublicKey::ZERO, &state).unwrap();
+        let (mut wal, _) = WalFile::open(&mut store).unwrap();
+        wal.append(&mut store, height, &records).unwrap();
+        let signed = fs::read(&file).unwrap();
+        wal.append(&mut store, height + 1, &records).unwrap();
+        let overwritten = fs::read(&file).unwrap();
+
+        let is_damaged = |first_sector: &[u8]| {
+            fs::write(&file, [&first_sector[..SECTOR_BYTES], &overwritten[SECTOR_BYTES..]].concat()).unwrap();
+            let mut findings = datadir.check_files().unwrap();
+            findings.compare_with_chain(ledger.spec(), ledger.storage());
+            findings.problems.concat().contains("log is damaged")
+        };
+        // A power loss has kept only the second sector of the next height's write.
+        assert_eq!(is_damaged(&signed), height > head);
+        assert_eq!(is_damaged(&[0; SECTOR_BYTES]), height > head);
+        assert!(is_damaged(&[0xff; SECTOR_BYTES]), "no power loss writes another header");
     }
 }
