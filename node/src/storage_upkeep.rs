@@ -1,7 +1,7 @@
 //! Background work on the database, which every node does: indexing transactions by account, and checking the blobs.
 use crate::{blobs, shutdown::Shutdown};
 use alloy_primitives::B256;
-use pervade_storage::Storage;
+use pervade_storage::{Storage, StorageError};
 use std::time::{Duration, Instant};
 
 /// The pause while the index is complete, and between two steps of the check.
@@ -12,8 +12,8 @@ struct StorageUpkeep {
     /// The hash at which the check of the blobs continues, or `None` once it has ended.
     next_blob: Option<B256>,
     checked_at: Instant,
-    /// The number of steps in a row in which indexing has failed.
-    failures: u32,
+    /// Whether the last step of indexing has failed. Only the first failure in a row is logged.
+    is_failing: bool,
 }
 
 impl StorageUpkeep {
@@ -25,15 +25,16 @@ impl StorageUpkeep {
         }
         match self.storage.index_accounts() {
             Ok(is_complete) => {
-                self.failures = 0;
+                self.is_failing = false;
                 !is_complete
             }
+            // Pruning has overtaken the step.
+            Err(StorageError::BlockPruned { .. }) => false,
             Err(error) => {
-                // A single failure is usually a block that has just been pruned.
-                self.failures = self.failures.saturating_add(1);
-                if self.failures == 3 {
+                if !self.is_failing {
                     tracing::warn!(%error, "failed to index transactions by account; run `pervade datadir check`");
                 }
+                self.is_failing = true;
                 false
             }
         }
@@ -42,7 +43,8 @@ impl StorageUpkeep {
 
 /// Runs until shutdown.
 pub(crate) async fn run(storage: Storage, shutdown: Shutdown) {
-    let mut upkeep = StorageUpkeep { storage, next_blob: Some(B256::ZERO), checked_at: Instant::now(), failures: 0 };
+    let mut upkeep =
+        StorageUpkeep { storage, next_blob: Some(B256::ZERO), checked_at: Instant::now(), is_failing: false };
     while !shutdown.is_triggered() {
         // Tokio logs a panic.
         let Ok((has_more, returned)) = tokio::task::spawn_blocking(move || (upkeep.step(), upkeep)).await else {

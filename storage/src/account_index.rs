@@ -8,15 +8,16 @@
 //! - A caller advances the index in the background, so commits do no work for it. A search treats every block outside
 //!   the indexed range as a candidate, and is therefore right however far the index has come.
 //! - An entry only names a candidate. Pruning, unwinding and release 0.4.0 know nothing of the entries, and leave them.
+//! - A block that cannot be read gets an entry for all accounts. A search that reaches it fails until it is readable.
 //! - The hash of the last indexed block shows whether the chain still has those blocks. Otherwise the index starts over.
 use crate::{
-    Direction, StorageError, Transaction,
+    Direction, RecoveredBlock, StorageError, Transaction,
     backend::ReadPattern,
     batch::DatabaseBatch,
-    blocks::read_block,
+    blocks::{missing, read_block},
     codec::{
         RecordCursor,
-        key::{INVOLVED_PREFIX, block_key, involved_block, involved_prefix},
+        key::{INVOLVED_PREFIX, block_key, involved_block, involved_prefix, unreadable_prefix},
         meta,
     },
     columns::Column,
@@ -26,7 +27,7 @@ use crate::{
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, B256};
 use parking_lot::Mutex;
-use std::ops::Range;
+use std::{ops::Range, sync::Arc};
 
 /// The number of blocks, transactions or entries after which a step ends.
 pub const ACCOUNT_INDEX_STEP_MAX: usize = 4_096;
@@ -107,19 +108,19 @@ impl<'a> AccountIndex<'a> {
         direction: Direction,
     ) -> Result<AccountBlocks<'a>, StorageError> {
         let store = self.store;
-        // The iterator sees the database as of its creation, so the extent must be the older of the two.
+        // An iterator sees the database as of its creation, so the extent must be older.
         let indexed = self.extent()?.blocks;
-        let prefix = involved_prefix(wanted);
-        let records = store.database.records(Column::LogIndex, &prefix, ReadPattern::Lookup)?;
+        let listed = Entries::open(store, involved_prefix(wanted))?;
+        let unreadable = Entries::open(store, unreadable_prefix())?;
         let head = store.head().number();
         let from = match direction {
             Direction::Forward => from.max(first_with_transactions(store)),
             Direction::Backward => from.min(head),
         };
-        Ok(AccountBlocks { store, direction, prefix, records, indexed, head, next: Some(from) })
+        Ok(AccountBlocks { store, direction, listed, unreadable, indexed, head, next: Some(from) })
     }
 
-    /// Returns the extent, which is empty and follows the head if the index is new or does not fit the chain.
+    /// Returns the extent, which is empty and follows the head unless the index is known to fit the chain.
     fn extent(&self) -> Result<Extent, StorageError> {
         let store = self.store;
         let mut known = store.accounts.extent.lock().clone();
@@ -132,7 +133,7 @@ impl<'a> AccountIndex<'a> {
         if let Some(extent) = known
             && let Some(last) = extent.blocks.end.checked_sub(1)
             && (store.first_block().saturating_sub(1)..=head.number()).contains(&last)
-            && store.block_hash(last)? == Some(extent.last_hash)
+            && readable_hash(store, last) == Some(extent.last_hash)
         {
             return Ok(extent);
         }
@@ -145,7 +146,7 @@ impl<'a> AccountIndex<'a> {
         let store = self.store;
         let mut progress = store.accounts.progress.lock();
         let mut extent = self.extent()?;
-        let mut step = Step { store, batch: DatabaseBatch::default(), work: 0, blocks: 0 };
+        let mut step = Step { store, batch: DatabaseBatch::default(), work: 0, blocks: 0, read_error: None };
         let head = store.head().number();
         let first = first_with_transactions(store);
 
@@ -176,13 +177,27 @@ impl<'a> AccountIndex<'a> {
             progress.unsaved_blocks = 0;
         }
         *store.accounts.extent.lock() = Some(extent);
-        Ok(is_complete)
+        step.read_error.map_or(Ok(is_complete), Err)
     }
 }
 
 /// Returns the first retained block other than the genesis block.
 fn first_with_transactions(store: &Store) -> u64 {
     store.first_block().max(1)
+}
+
+/// Returns a block that the chain must have, unless it has just been pruned.
+fn retained_block(store: &Store, number: u64) -> Result<Arc<RecoveredBlock>, StorageError> {
+    if let Some(recent) = store.recent.get(number) {
+        return Ok(recent.block.clone());
+    }
+    let stored = store.explain_missing(number, read_block(&store.database, number))?;
+    stored.map(Arc::new).ok_or_else(|| missing(Column::Headers, number))
+}
+
+/// Returns the hash of a block, if its header can be read.
+fn readable_hash(store: &Store, number: u64) -> Option<B256> {
+    store.block_hash(number).ok().flatten()
 }
 
 /// The changes of one bounded step.
@@ -192,21 +207,24 @@ struct Step<'a> {
     /// The number of blocks, transactions and entries that have been read.
     work: usize,
     blocks: usize,
+    /// The error of an unreadable block. It ends the step, so that a passing failure of the disk marks few blocks.
+    read_error: Option<StorageError>,
 }
 
 impl Step<'_> {
     const fn has_capacity(&self) -> bool {
-        self.work < ACCOUNT_INDEX_STEP_MAX
+        self.work < ACCOUNT_INDEX_STEP_MAX && self.read_error.is_none()
     }
 
-    /// Adds the entries of a block, and returns its hash.
+    /// Adds the entries of a block, and returns its hash, or zero if even that is unreadable.
     fn add_block(&mut self, number: u64) -> Result<B256, StorageError> {
-        let store = self.store;
-        let block = match store.recent.get(number) {
-            Some(recent) => recent.block.clone(),
-            None => {
-                let stored = store.explain_missing(number, read_block(&store.database, number))?;
-                stored.ok_or(StorageError::UnknownBlock { number })?.into()
+        let block = match retained_block(self.store, number) {
+            Ok(block) => block,
+            Err(error @ StorageError::BlockPruned { .. }) => return Err(error),
+            Err(error) => {
+                self.batch.put(Column::LogIndex, &[&unreadable_prefix()[..], &block_key(number)].concat(), &[])?;
+                self.read_error = Some(error);
+                return Ok(readable_hash(self.store, number).unwrap_or_default());
             }
         };
 
@@ -241,12 +259,38 @@ impl Step<'_> {
     }
 }
 
+/// The entries with one prefix.
+struct Entries<'a> {
+    prefix: [u8; 22],
+    records: RecordIterator<'a>,
+}
+
+impl<'a> Entries<'a> {
+    fn open(store: &'a Store, prefix: [u8; 22]) -> Result<Self, StorageError> {
+        let records = store.database.records(Column::LogIndex, &prefix, ReadPattern::Lookup)?;
+        Ok(Self { prefix, records })
+    }
+
+    /// Returns the first block from `from` on that has an entry.
+    fn nearest(&mut self, from: u64, direction: Direction) -> Result<Option<u64>, StorageError> {
+        let key = [&self.prefix[..], &block_key(from)].concat();
+        match direction {
+            Direction::Forward => self.records.seek(key),
+            Direction::Backward => self.records.seek_for_prev(key),
+        }
+        self.records.status().map_err(StorageError::database("read the index by account"))?;
+        self.records.key().filter(|key| key.starts_with(&self.prefix)).map(involved_block).transpose()
+    }
+}
+
 /// An iterator over the retained blocks that can have a transaction of one account.
 pub struct AccountBlocks<'a> {
     store: &'a Store,
     direction: Direction,
-    prefix: [u8; 22],
-    records: RecordIterator<'a>,
+    /// The blocks with a transaction of the account.
+    listed: Entries<'a>,
+    /// The blocks that could not be read for the index.
+    unreadable: Entries<'a>,
     indexed: Range<u64>,
     head: u64,
     /// The first block that has not been considered yet.
@@ -256,21 +300,22 @@ pub struct AccountBlocks<'a> {
 impl AccountBlocks<'_> {
     /// Returns the first block from the indexed block `from` on that has an entry, or else is not indexed.
     fn skip_from(&mut self, from: u64) -> Result<Option<u64>, StorageError> {
-        let key = [&self.prefix[..], &block_key(from)].concat();
-        let unindexed = match self.direction {
-            Direction::Forward => {
-                self.records.seek(key);
-                Some(self.indexed.end)
-            }
-            Direction::Backward => {
-                self.records.seek_for_prev(key);
-                self.indexed.start.checked_sub(1)
-            }
+        let listed = self.listed.nearest(from, self.direction)?.filter(|number| self.indexed.contains(number));
+        let unreadable = self.unreadable.nearest(from, self.direction)?.filter(|number| self.indexed.contains(number));
+        let entries = listed.into_iter().chain(unreadable);
+        let found = match self.direction {
+            Direction::Forward => entries.min().or(Some(self.indexed.end)),
+            Direction::Backward => entries.max().or(self.indexed.start.checked_sub(1)),
         };
-        self.records.status().map_err(StorageError::database("read the index by account"))?;
 
-        let listed = self.records.key().filter(|key| key.starts_with(&self.prefix)).map(involved_block).transpose()?;
-        Ok(listed.filter(|number| self.indexed.contains(number)).or(unindexed))
+        // The error must come from here, because a caller takes a block without a header for one that does not exist.
+        if let Some(number) = unreadable
+            && found == unreadable
+            && number >= self.store.first_block()
+        {
+            retained_block(self.store, number)?;
+        }
+        Ok(found)
     }
 }
 

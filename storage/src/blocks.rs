@@ -69,7 +69,8 @@ fn for_each_entry(
     if found == count { Ok(()) } else { Err(missing(column, number)) }
 }
 
-fn missing(column: Column, number: u64) -> StorageError {
+/// Returns the error for a block that lacks its records in a column.
+pub(crate) fn missing(column: Column, number: u64) -> StorageError {
     StorageError::Corrupt { column: column.name(), reason: format!("records of block {number} are missing") }
 }
 

@@ -588,7 +588,8 @@ impl Storage {
 /// The index by account.
 impl Storage {
     /// Returns the retained blocks from `from` on that can have a transaction in which an account has a part. Those are
-    /// the blocks that the index lists, and all that it does not cover yet.
+    /// the blocks that the index lists, and all that it does not cover yet. The iterator ends with an error at a block
+    /// that could not be indexed and is still unreadable.
     ///
     /// # Errors
     /// Returns an error if the database cannot be read.
@@ -605,7 +606,8 @@ impl Storage {
     /// run during [`Self::unwind`].
     ///
     /// # Errors
-    /// Returns an error if a block cannot be read or has just been pruned, or if the write fails.
+    /// Returns an error if a block cannot be read or has just been pruned, or if the write fails. The next call
+    /// continues beyond an unreadable block.
     pub fn index_accounts(&self) -> Result<bool, StorageError> {
         AccountIndex::new(self.store()).advance()
     }

@@ -194,6 +194,13 @@ pub(crate) fn involved_prefix(part: Involvement) -> [u8; 22] {
     prefix
 }
 
+/// Encodes the tag, then 2 and zeros, for the blocks that could not be indexed. A key appends a be8 block number.
+pub(crate) fn unreadable_prefix() -> [u8; 22] {
+    let mut prefix = [0; 22];
+    prefix[..2].copy_from_slice(&[INVOLVED_PREFIX[0], 2]);
+    prefix
+}
+
 /// Returns the block of a key of the index by account.
 pub(crate) fn involved_block(key: &[u8]) -> Result<u64, StorageError> {
     let mut cursor = super::RecordCursor::new(Column::LogIndex.name(), key);
@@ -241,6 +248,7 @@ mod tests {
 
         assert_eq!(hex::encode(involved_prefix(Involvement::Any(address))), format!("0700{}", "aa".repeat(20)));
         assert_eq!(hex::encode(involved_prefix(Involvement::Created(address))), format!("0701{}", "aa".repeat(20)));
+        assert_eq!(hex::encode(unreadable_prefix()), format!("0702{}", "00".repeat(20)));
         assert_eq!(hex::encode(LogKey::Any.at(1)), "000000000000000001");
         assert_eq!(hex::encode(LogKey::Address(address).at(1)), format!("01{}0000000000000001", "aa".repeat(20)));
         assert_eq!(hex::encode(LogKey::Topic(3, owner).at(1)), format!("05{}0000000000000001", "cc".repeat(32)));
