@@ -1,7 +1,7 @@
 //! The task of one private stream. It fetches the definition and keeps it up to date.
 use super::{
     Context, PrivateFeed, TaskState,
-    joins::{self, Arrival},
+    joins::{self, Arrival, Findings, Tally},
 };
 use crate::{
     GatewayError,
@@ -104,7 +104,7 @@ impl StreamTask {
             context.chain.view(&IPrivateStreams::privateStreamOfCall { stream }).await.map_err(Hold::node)?;
         let definition = self.definition(&on_chain).await?;
         let has_erasures = on_chain.tombstones > 0;
-        let has_joined = Box::pin(self.arrive(has_erasures)).await?;
+        let has_joined = Box::pin(self.catch_up(&on_chain, &registered.gateways)).await?;
         let handover = definition.handover();
         // A contract or a script can change the list without the handover of `pervade fleet add`.
         let share = |gateways: &[Address]| (gateways.len(), gateways.iter().position(|it| *it == context.own));
@@ -126,13 +126,28 @@ impl StreamTask {
         Ok(Some(principal))
     }
 
-    /// Returns whether the gateway has [joined](joins) the stream since its last batch, and deals with that once.
-    async fn arrive(&self, has_erasures: bool) -> Result<bool, Hold> {
+    /// Returns whether the gateway has [joined](joins) the stream since its last batch, and records what it has seen.
+    async fn catch_up(&self, on_chain: &PrivateStream, gateways: &[Address]) -> Result<bool, Hold> {
+        let Context { own, chain, journal, .. } = &*self.context;
+        let stream = self.stream;
+        let accounts = [journal.accounts(), vec![*own]].concat();
+        let tally = Tally::read(chain, stream, &accounts, on_chain).await.map_err(Hold::node)?;
+        let seen =
+            journal.transact(move |transaction| Tally::recorded(transaction, stream)).await.map_err(Hold::node)?;
+        let is_sole = gateways.iter().all(|gateway| accounts.contains(gateway));
+        let findings = Findings { unseen: tally.since(seen), last_batch: on_chain.batches, is_sole };
+
+        let joined_in = joins::unanswered(chain, stream, &accounts, findings).await.map_err(Hold::node)?;
+        let has_joined = self.arrive(joined_in, on_chain.tombstones > 0).await?;
+        journal.transact(move |transaction| tally.record(transaction, stream)).await.map_err(Hold::node)?;
+        Ok(has_joined)
+    }
+
+    /// Deals once with a join in a block. Returns whether the gateway has committed no batch since its last join.
+    async fn arrive(&self, joined_in: Option<u64>, has_erasures: bool) -> Result<bool, Hold> {
         let Context { own, chain, journal, status, .. } = &*self.context;
         let own = *own;
         let stream = self.stream;
-        let accounts = [journal.accounts(), vec![own]].concat();
-        let joined_in = joins::unanswered(chain, stream, &accounts).await.map_err(Hold::node)?;
         let known = journal.transact(move |transaction| Arrival::recorded(transaction, stream));
         let known = known.await.map_err(Hold::node)?;
         if joined_in.is_none() && known.is_none() {

@@ -5,7 +5,7 @@ use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use parking_lot::Mutex;
 use pervade_bindings::Tenant;
-use pervade_contracts::IPrivateStreams::{PrivateStream, privateStreamOfCall, sequenceOfCall};
+use pervade_contracts::IPrivateStreams::{PrivateStream, batchOfCall, privateStreamOfCall, sequenceOfCall};
 use pervade_journal::Journal;
 use pervade_private_store::{Definition, DeviceMessage, Message};
 use pervade_rpc_types::{PrivateDefinition, TypedDataDomain};
@@ -19,9 +19,18 @@ const STREAM: B256 = B256::repeat_byte(5);
 /// The time that the node takes to list the streams. It lasts several iterations of the service loop.
 const LIST_DELAY: Duration = Duration::from_millis(300);
 
+/// What has happened to the stream in the blocks that the node has pruned.
+#[derive(Default)]
+struct Past {
+    /// The gateway of each batch.
+    batches: Vec<Address>,
+    tombstones: u8,
+}
+
 /// A node whose chain has one private stream and makes no blocks.
 struct ScriptedNode {
     gateways: Vec<Address>,
+    past: Past,
     registered: Definition,
     /// The response to `pervade_getPrivateDefinition`.
     definition: Mutex<Result<Option<Definition>, &'static str>>,
@@ -40,7 +49,7 @@ impl NodeRpc for ScriptedNode {
             "eth_blockNumber" | "eth_getTransactionCount" | "eth_estimateGas" => json!("0x1"),
             "eth_sendRawTransaction" => json!(B256::ZERO),
             "pervade_getRequests" => json!({ "requests": [] }),
-            "pervade_getLogs" => json!({ "logs": [], "next": null }),
+            "pervade_getLogs" => json!({ "logs": [], "next": null, "prunedBefore": "0x9" }),
             "eth_getLogs" => json!([]),
             "link_things" => json!([[], null]),
             "pervade_getGatewayStreams" => {
@@ -54,7 +63,15 @@ impl NodeRpc for ScriptedNode {
                 let found = self.definition.lock().clone().map_err(rejected)?;
                 json!(found.map(|found| PrivateDefinition { stream: STREAM, definition: found.encode().into() }))
             }
-            "eth_call" if is_call(sequenceOfCall::SELECTOR) => json!(B256::ZERO),
+            "eth_call" if is_call(sequenceOfCall::SELECTOR) => {
+                let own = self.past.batches.iter().filter(|gateway| self.gateways.contains(gateway));
+                json!(B256::with_last_byte(own.count() as u8))
+            }
+            "eth_call" if is_call(batchOfCall::SELECTOR) => {
+                let mut words = [B256::ZERO; 9];
+                words[2] = self.past.batches.last().unwrap().into_word();
+                json!(Bytes::from(words.concat()))
+            }
             "eth_call" if is_call(privateStreamOfCall::SELECTOR) => {
                 let owner = self.registered.owner;
                 let definition_hash = self.registered.hash();
@@ -62,6 +79,8 @@ impl NodeRpc for ScriptedNode {
                 words[0] = owner.into_word();
                 words[1] = B256::with_last_byte(7);
                 words[4] = definition_hash;
+                words[5] = B256::with_last_byte(self.past.batches.len() as u8);
+                words[10] = B256::with_last_byte(self.past.tombstones);
                 let stream: PrivateStream = privateStreamOfCall::abi_decode_returns(&words.concat()).unwrap();
                 json!(Bytes::from(privateStreamOfCall::abi_encode_returns(&stream)))
             }
@@ -80,11 +99,20 @@ fn definition() -> Definition {
     Definition::generate(Address::repeat_byte(1), "urn:marked".to_owned(), description.to_owned(), false)
 }
 
+fn own_key() -> PrivateKeySigner {
+    PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap()
+}
+
 fn start(is_named: bool, journal: Journal) -> (Arc<ScriptedNode>, StatusBoard) {
-    let key = PrivateKeySigner::from_bytes(&B256::repeat_byte(7)).unwrap();
+    start_after(Past::default(), is_named, journal)
+}
+
+fn start_after(past: Past, is_named: bool, journal: Journal) -> (Arc<ScriptedNode>, StatusBoard) {
+    let key = own_key();
     let gateways = Vec::from_iter(is_named.then_some(key.address()));
     let missing = Mutex::new(Err("another member owns the stream"));
-    let node = Arc::new(ScriptedNode { gateways, registered: definition(), definition: missing, time: Mutex::new(1) });
+    let node =
+        Arc::new(ScriptedNode { gateways, past, registered: definition(), definition: missing, time: Mutex::new(1) });
     let mut config = GatewayConfig::default();
     let status = StatusBoard::default();
     config.bindings.allow_url("mqtt://elsewhere.test", &[Tenant::Anyone]).unwrap();
@@ -125,6 +153,28 @@ async fn subscribes_only_with_the_registered_definition_and_shows_none_of_it() {
     until(&status, |status| !status.subscription_errors.is_empty() && status.transactions == 1).await;
     let status = status.get();
     assert!(status.subscription_errors[0].reason.contains("allow list") && !format!("{status:?}").contains("marked"));
+}
+
+#[tokio::test]
+async fn notices_a_return_after_an_erasure_although_the_node_has_pruned_its_block() {
+    let own = own_key().address();
+    let other = Address::repeat_byte(3);
+    // In the controls, the stream has never left, has returned before the gateway's last batch, or has no erasure.
+    for (batches, tombstones, has_returned) in
+        [(vec![own, other], 1, true), (vec![own], 1, false), (vec![other, own], 1, false), (vec![own, other], 0, false)]
+    {
+        let journal = Journal::in_memory();
+        let message = Message { time_ms: 5_000, ..Message::default() };
+        journal.push_private(STREAM, [DeviceMessage { device_id: "a".into(), message }]).await;
+        let (node, status) = start_after(Past { batches, tombstones }, true, journal.clone());
+        *node.definition.lock() = Ok(Some(node.registered.clone()));
+        until(&status, |status| !status.subscription_errors.is_empty()).await;
+
+        let arrival = journal.transact(|transaction| super::joins::Arrival::recorded(transaction, STREAM));
+        assert_eq!(arrival.await.unwrap().is_some(), has_returned, "{:?} {tombstones}", node.past.batches);
+        let is_dropped = status.get().rejections.iter().any(|it| it.reason.contains("has returned"));
+        assert_eq!(is_dropped, has_returned);
+    }
 }
 
 #[tokio::test]
