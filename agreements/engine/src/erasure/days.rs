@@ -17,7 +17,7 @@ impl ErasedDays {
     /// Adds the tombstones of a stream, for an agreement that has ended at the Unix second `end`.
     ///
     /// Their exceptions do not matter, because they are for agreements that have needed the readings, and not this copy.
-    pub(super) fn add(&mut self, stream: B256, tombstones: &[Tombstone], end: u64) {
+    pub(super) fn add<'a>(&mut self, stream: B256, tombstones: impl IntoIterator<Item = &'a Tombstone>, end: u64) {
         let mut sorted = Vec::from_iter(tombstones);
         sorted.sort_by_key(|it| it.firstDay);
         for tombstone in sorted {

@@ -30,7 +30,7 @@ use pervade_contracts::{
         IAgreements::{agreementOfCall, idOfCall},
         Item, Offer, Phase, Source,
     },
-    private::DAY_SECONDS,
+    private::{DAY_SECONDS, Tombstone},
 };
 use pervade_history::private::latest_state;
 use pervade_private_store::Device;
@@ -42,6 +42,9 @@ use std::{collections::BTreeSet, ops::RangeInclusive};
 /// The time after an agreement's end for which its records stay whole. A party's node that was down fetches them for
 /// that long, and could not verify changed ones.
 const WHOLE_SECONDS: u64 = 30 * DAY_SECONDS;
+/// The longest time for which pending amendments postpone an erasure. It equals `OFFER_DURATION_MAX` in `Offers.sol`, so
+/// an amendment that is pending when the erasure becomes due expires within it.
+const POSTPONEMENT_SECONDS_MAX: u64 = 60 * DAY_SECONDS;
 
 impl Agreements {
     /// Erases what tombstones cover from the records of the agreement that an offer has started, unless it still needs
@@ -70,13 +73,15 @@ impl Agreements {
         if agreement.state.phase == Phase::Active || agreement.time <= needed_until {
             return Ok(());
         }
-        // The other party reviews an amendment against the whole records, and fetches its items only if they are unchanged.
-        if agreement.pending.iter().any(|it| !it.has_expired(agreement.time) && it.applies_to(&agreement)) {
-            return Ok(());
-        }
 
+        // The other party reviews an amendment against the whole records, and fetches its items only if they are unchanged.
+        let is_amending =
+            agreement.pending.iter().any(|it| !it.has_expired(agreement.time) && it.applies_to(&agreement));
+        let applies = |it: &&Tombstone| !is_amending || agreement.time > postponed_until(it.time, needed_until);
         let mut days = ErasedDays::default();
-        erased_streams.iter().for_each(|(stream, tombstones)| days.add(*stream, tombstones, end));
+        for (stream, tombstones) in &erased_streams {
+            days.add(*stream, tombstones.iter().filter(applies), end);
+        }
 
         let annexes = Annexes { engine: self, agreement: &agreement, deadline: Deadline(None) };
         let mut known = Vec::new();
@@ -115,6 +120,12 @@ fn needed_until(offer: &Offer, periods: u16, end: u64) -> u64 {
     }
     // A referee judges a correction by the original items and bills. An erasure must not take that right from a party.
     fetched_until.max(offer.boundary(periods).saturating_add(offer.timing.correctionSeconds.into()))
+}
+
+/// Returns the last Unix second at which a pending amendment holds back the tombstone of `erased_at`. Each tombstone has
+/// its own limit, so neither a new amendment nor a new tombstone extends it.
+fn postponed_until(erased_at: u64, needed_until: u64) -> u64 {
+    erased_at.max(needed_until).saturating_add(POSTPONEMENT_SECONDS_MAX)
 }
 
 /// The erasures of one agreement. Times are Unix seconds.
@@ -230,6 +241,12 @@ fn without_devices(details: &str, gone: &BTreeSet<(B256, B256)>) -> String {
 mod tests {
     use super::*;
     use alloy_primitives::Address;
+
+    #[test]
+    fn postponement_counts_from_the_tombstone_or_from_the_last_need_of_the_records() {
+        let last_day = |erased_on: u64| postponed_until(erased_on * DAY_SECONDS, 42 * DAY_SECONDS) / DAY_SECONDS;
+        assert_eq!([5, 400].map(last_day), [42 + 60, 400 + 60]);
+    }
 
     #[test]
     fn records_stay_whole_while_a_referee_can_sign_a_correction() {

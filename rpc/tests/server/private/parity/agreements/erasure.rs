@@ -94,31 +94,84 @@ async fn erasure_reaches_an_ended_agreements_item_and_bill_but_not_its_invoice_o
     assert_eq!(market.get(id).state.version, 1);
 }
 
+/// An agreement that has just ended, and whose only device is erased. Its records are due for erasure in 30 days.
+struct ErasedDeal {
+    market: Market,
+    id: u64,
+    bills: B256,
+}
+
+impl ErasedDeal {
+    async fn new() -> Self {
+        let mut market = Market::new(OWNER, FUTURE).await;
+        market.details = described("Flats", "PO-1");
+        let id = market.agree(PRIVATE, &[1], |offer| offer.timing.boundaries.truncate(2)).await;
+        market.wait_until(61);
+        market.deliver(1, [2, 5]).await;
+        let evaluation = market.evaluate(id, Default::default()).unwrap();
+        market.fixture.node.rpc.agreements.store(&market.get(id), &evaluation).unwrap();
+        market.state(id, &evaluation).await;
+
+        market.fixture.erase(Some(1), (FUTURE / DAY_SECONDS) as u32).await;
+        Self { market, id, bills: evaluation.statement.bills }
+    }
+
+    fn wait_days(&self, days: u64) {
+        self.market.fixture.wait(days * DAY_SECONDS);
+    }
+
+    /// Proposes a correction that can be signed for 50 days.
+    async fn propose(&self) {
+        let correction = json!({"corrects": 0, "amount": "-0.01", "reason": "Goodwill", "expiry": "+50d"});
+        self.market.propose(&signer(), self.id, correction).await;
+    }
+
+    /// Runs the eraser, and returns whether it has changed nothing.
+    fn stays_whole(&self) -> bool {
+        let hash = self.market.get(self.id).hash;
+        let before = private_records(&self.market, hash);
+        let stored = [AgreementRecord::Items, AgreementRecord::Bills(self.bills)];
+        self.market.fixture.node.rpc.agreements.erase_records(hash, &stored).unwrap();
+        private_records(&self.market, hash) == before
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn erasure_of_an_agreements_records_waits_for_a_pending_correction() {
-    let mut market = Market::new(OWNER, FUTURE).await;
-    market.details = described("Flats", "PO-1");
-    let id = market.agree(PRIVATE, &[1], |offer| offer.timing.boundaries.truncate(2)).await;
-    let engine = market.fixture.node.rpc.agreements.clone();
-    market.wait_until(61);
-    market.deliver(1, [2, 5]).await;
-    let evaluation = market.evaluate(id, Default::default()).unwrap();
-    engine.store(&market.get(id), &evaluation).unwrap();
-    market.state(id, &evaluation).await;
+    let deal = ErasedDeal::new().await;
+    deal.wait_days(31);
+    deal.propose().await;
+    assert!(deal.stays_whole());
 
-    market.fixture.erase(Some(1), (FUTURE / DAY_SECONDS) as u32).await;
-    market.fixture.wait(31 * DAY_SECONDS);
-    market.propose(&signer(), id, json!({"corrects": 0, "amount": "-0.01", "reason": "Goodwill"})).await;
-    let hash = market.get(id).hash;
-    let whole = private_records(&market, hash);
-    let stays_whole = || {
-        let stored = [AgreementRecord::Items, AgreementRecord::Bills(evaluation.statement.bills)];
-        engine.erase_records(hash, &stored).unwrap();
-        private_records(&market, hash) == whole
-    };
-    assert!(stays_whole());
+    let expiry = deal.market.get(deal.id).pending[0].offer.timing.expiry;
+    deal.market.fixture.wait(expiry + 1 - deal.market.fixture.now_ms() / 1_000);
+    assert!(!deal.stays_whole());
+}
 
-    let expiry = market.get(id).pending[0].offer.timing.expiry;
-    market.fixture.wait(expiry + 1 - market.fixture.now_ms() / 1_000);
-    assert!(!stays_whole());
+#[tokio::test(flavor = "multi_thread")]
+async fn correction_that_is_pending_when_an_erasure_becomes_due_can_be_signed_on_its_last_day() {
+    let deal = ErasedDeal::new().await;
+    deal.wait_days(29);
+    deal.propose().await;
+    deal.wait_days(49);
+    assert!(deal.stays_whole());
+
+    deal.market.countersign(&reader_key(), deal.id).await;
+    assert_eq!(deal.market.get(deal.id).state.version, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn further_amendments_and_tombstones_postpone_an_erasure_by_at_most_60_days() {
+    let deal = ErasedDeal::new().await;
+    deal.wait_days(29);
+    deal.propose().await;
+    deal.wait_days(49);
+    deal.propose().await;
+    deal.market.fixture.erase(Some(1), (FUTURE / DAY_SECONDS) as u32).await;
+
+    // The erasure was due on day 30, and the second correction is open until day 128.
+    deal.wait_days(11);
+    assert!(deal.stays_whole(), "day 89");
+    deal.wait_days(2);
+    assert!(!deal.stays_whole(), "day 91");
 }
