@@ -15,6 +15,8 @@ use std::{
 /// The default block period of a generated network, in milliseconds. It is shorter than the genesis default because
 /// these networks are used interactively.
 const BLOCK_PERIOD_MS: u64 = 200;
+/// The number of validators of a new network.
+const VALIDATORS_DEFAULT: usize = 4;
 /// The balance of each funded account in ether.
 const BALANCE_ETHER: u64 = 10_000;
 /// The offset of a node's metrics port from its JSON-RPC port, so that several networks on one machine do not collide.
@@ -53,9 +55,9 @@ pub struct InitArgs {
 /// The parameters of a new network.
 #[derive(Debug, Clone, Args)]
 pub struct NetworkArgs {
-    /// Number of validators
-    #[arg(long, value_name = "N", default_value_t = 4)]
-    pub validators: usize,
+    /// Number of validators of a new network [default: 4]
+    #[arg(long, value_name = "N")]
+    pub validators: Option<usize>,
     /// Name of the member that runs a validator of a new network; repeat for each validator, in order [default: member0,
     /// member1, ...]
     #[arg(long = "member", value_name = "NAME")]
@@ -87,7 +89,7 @@ impl NetworkArgs {
     /// Returns the plan for a network on this machine.
     pub fn plan(&self, http_port: u16) -> TestnetPlan {
         TestnetPlan {
-            validators: self.validators,
+            validators: self.validators.unwrap_or(VALIDATORS_DEFAULT),
             chain_id: self.chain_id,
             block_period_ms: self.block_period_ms,
             empty_block_period_ms: self.empty_block_period_ms,

@@ -188,7 +188,8 @@ fn rejects_second_devnet_in_same_directory() {
     let mut first = pervade(dir.path()).args(arguments).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut lines = BufReader::new(first.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("Explorer:")));
-    let second = run(dir.path(), &arguments);
+    // The directory has the number of validators, so this command gets as far as the lock.
+    let second = run(dir.path(), &["devnet", "--dir", "network", "--http.port", &http]);
     assert_eq!(second.status.code(), Some(1));
     let stderr = text(&second.stderr);
     assert!(stderr.contains("another `pervade devnet` is running in network"), "{stderr}");

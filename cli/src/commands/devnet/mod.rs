@@ -75,12 +75,6 @@ pub fn run(args: &DevnetArgs) -> Result<(), CliError> {
 async fn serve(args: &DevnetArgs) -> Result<(), CliError> {
     let shutdown = Shutdown::default();
     shutdown.on_signals(crate::exit::force_exit)?;
-    for (setting, port) in [("http.port", args.http_port), ("metrics.port", args.first_metrics_port())] {
-        if args.network.validators > usize::from(u16::MAX - port) {
-            let reason = format!("{port} leaves no ports for {} validators", args.network.validators);
-            return Err(CliError::Setting { setting, reason });
-        }
-    }
     let testnet = open(args)?;
     // The lock is held until this process exits.
     let _lock = lock(args)?;
@@ -167,7 +161,7 @@ fn lock(args: &DevnetArgs) -> Result<File, CliError> {
 /// Opens the network in the directory, or creates it.
 fn open(args: &DevnetArgs) -> Result<Testnet, CliError> {
     // The validators check their own data, but only after this process has opened their log files.
-    let datadirs = (0..args.network.validators).map(|index| validator_dir(&args.dir, index));
+    let datadirs = (0..usize::MAX).map(|index| validator_dir(&args.dir, index));
     let datadirs = datadirs.take_while(|dir| dir.exists()).map(|dir| dir.join(DATA_DIR));
     for dir in datadirs.chain([args.dir.clone()]) {
         DataDir::checked(dir).map_err(|error| CliError::Setting {
@@ -175,23 +169,34 @@ fn open(args: &DevnetArgs) -> Result<Testnet, CliError> {
             reason: format!("{error}. For a new network, move {} away or choose another directory", args.dir.display()),
         })?;
     }
-    match Testnet::open(&args.dir)? {
-        None => {
-            let plan = TestnetPlan {
-                member_accounts: true,
-                metrics_port: args.first_metrics_port(),
-                ..args.network.plan(args.http_port)
-            };
-            Testnet::create(&args.dir, &plan, unix_time())
-        }
-        Some(testnet) if testnet.validators.len() == args.network.validators => Ok(testnet),
-        Some(testnet) => {
-            let dir = args.dir.display();
-            let has = testnet.validators.len();
-            let reason = format!("{} requested, but the network in {dir} has {has}", args.network.validators);
-            Err(CliError::Setting { setting: "validators", reason })
+    let Some(testnet) = Testnet::open(&args.dir)? else {
+        let plan = TestnetPlan {
+            member_accounts: true,
+            metrics_port: args.first_metrics_port(),
+            ..args.network.plan(args.http_port)
+        };
+        check_ports(args, plan.validators)?;
+        return Testnet::create(&args.dir, &plan, unix_time());
+    };
+
+    let has = testnet.validators.len();
+    if let Some(requested) = args.network.validators.filter(|requested| *requested != has) {
+        let reason = format!("{requested} requested, but the network in {} has {has}", args.dir.display());
+        return Err(CliError::Setting { setting: "validators", reason });
+    }
+    check_ports(args, has)?;
+    Ok(testnet)
+}
+
+/// Checks that each validator gets its ports.
+fn check_ports(args: &DevnetArgs, validators: usize) -> Result<(), CliError> {
+    for (setting, port) in [("http.port", args.http_port), ("metrics.port", args.first_metrics_port())] {
+        if validators > usize::from(u16::MAX - port) {
+            let reason = format!("{port} leaves no ports for {validators} validators");
+            return Err(CliError::Setting { setting, reason });
         }
     }
+    Ok(())
 }
 
 /// Supervises the validators until shutdown, or until one keeps failing.
