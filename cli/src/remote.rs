@@ -17,8 +17,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const REVERTED: i32 = 3;
 /// The JSON-RPC error code of a call whose client lacks a role.
 const MISSING_ROLE: i32 = 4100;
+/// The JSON-RPC error code of a call with an invalid argument.
+const INVALID_ARGUMENT: i32 = -32602;
 /// The JSON-RPC error codes of a method that is disabled, and of one that the node's configuration rules out.
-const UNAVAILABLE: [i32; 2] = [-32601, -32602];
+const UNAVAILABLE: [i32; 2] = [-32601, INVALID_ARGUMENT];
 
 /// Returns the command that helps with a precompile error. The node's message already explains the error itself.
 ///
@@ -163,6 +165,28 @@ impl Remote {
         }
     }
 
+    /// Like [`Self::call`], but appends `hint`, if there is one, to the node's refusal of an argument.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::call`].
+    pub async fn call_with_hint<T: DeserializeOwned>(
+        &self,
+        method: &'static str,
+        params: Value,
+        hint: Option<&str>,
+    ) -> Result<T, CliError> {
+        let result = self.client(REQUEST_TIMEOUT)?.call_raw(method, &params).await;
+        result.and_then(|result| rpc::decode_result(method, &result)).map_err(|error| {
+            let cause = describe_error(&error, false);
+            match (error, hint) {
+                (ClientError::Rpc { code: INVALID_ARGUMENT, .. }, Some(hint)) => {
+                    self.error(format!("{cause}. Hint: {hint}"))
+                }
+                _ => self.error(cause),
+            }
+        })
+    }
+
     /// Calls a method with a custom timeout.
     ///
     /// # Errors
@@ -234,6 +258,15 @@ mod tests {
 
     /// Returns the error of a call whose response has the given status, `Content-Length` and body.
     async fn error_of(status: u16, length: usize, body: &str) -> String {
+        error_with(status, length, body, async |remote: &Remote| remote.call("eth_call", json!([])).await).await
+    }
+
+    async fn error_with(
+        status: u16,
+        length: usize,
+        body: &str,
+        call: impl AsyncFnOnce(&Remote) -> Result<U64, CliError>,
+    ) -> String {
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let remote = Remote::new(format!("http://{}", listener.local_addr().unwrap()));
@@ -244,7 +277,19 @@ mod tests {
             stream.write_all(response.as_bytes()).await.unwrap();
             stream
         };
-        tokio::join!(remote.call::<U64>("eth_call", json!([])), serve).0.unwrap_err().to_string()
+        tokio::join!(call(&remote), serve).0.unwrap_err().to_string()
+    }
+
+    #[tokio::test]
+    async fn hint_depends_on_the_code_and_not_on_the_text() {
+        for (code, expected) in [(INVALID_ARGUMENT, "any text. Hint: retype it (node"), (-32000, "any text (node")] {
+            let body =
+                json!({ "jsonrpc": "2.0", "id": 0, "error": { "code": code, "message": "any text" } }).to_string();
+            let call =
+                async |remote: &Remote| remote.call_with_hint::<U64>("eth_call", json!([]), Some("retype it")).await;
+            let error = error_with(200, body.len(), &body, call).await;
+            assert!(error.starts_with(expected), "{error}");
+        }
     }
 
     #[tokio::test]

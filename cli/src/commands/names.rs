@@ -83,9 +83,14 @@ pub(super) async fn find(node: &Remote, name: &str, owner: Option<Address>) -> R
 
 /// Like [`find`], but also resolves a private device that the client may read, and works with a customer's credential.
 pub(super) async fn find_readable(node: &Remote, name: &str) -> Result<B256, CliError> {
+    find_readable_with_hint(node, name, None).await
+}
+
+/// Like [`find_readable`], but appends `hint` to the error for a name that does not identify one thing.
+pub(super) async fn find_readable_with_hint(node: &Remote, name: &str, hint: Option<&str>) -> Result<B256, CliError> {
     match parse_identifier(name).or(customer_device(node, name).await) {
         Some(thing) => Ok(thing),
-        None => node.call("pervade_resolveThing", json!([name, null, true])).await,
+        None => node.call_with_hint("pervade_resolveThing", json!([name, null, true]), hint).await,
     }
 }
 

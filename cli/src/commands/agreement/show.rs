@@ -70,17 +70,9 @@ impl BillChoice {
         let mut query = BillQuery { agreement, period: self.period, item: self.item, ..Default::default() };
         if let Some(device) = &self.device {
             // An erasure removes a private device's ID together with its last message.
-            let explain = |error: CliError| {
-                let unknown = format!("no thing with the ID {device} is registered");
-                if !matches!(&error, CliError::Remote { reason, .. } if *reason == unknown) {
-                    return error;
-                }
-                node.error(format!(
-                    "the node knows no device {device}, so it is mistyped or its readings are erased. An erased \
-                     device's bill has no proof, but `pervade agreement bill` shows it with --item"
-                ))
-            };
-            query.device = Some(names::find_readable(node, device).await.map_err(explain)?);
+            let hint = "if the device's readings are erased, its bill has no proof, but `pervade agreement bill` shows it \
+                        with --item";
+            query.device = Some(names::find_readable_with_hint(node, device, Some(hint)).await?);
         }
         Ok(query)
     }

@@ -144,7 +144,13 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
 async fn print_holders(account: &Account, device: B256) {
     let status = Some(AgreementStatus::Active);
     let filter = AgreementFilter { device: Some(device), status, limit: Some(HOLDERS_MAX), ..Default::default() };
-    let Ok(page) = account.node.call::<AgreementPage>("pervade_getAgreements", json!([filter])).await else { return };
+    let page = match account.node.call::<AgreementPage>("pervade_getAgreements", json!([filter])).await {
+        Ok(page) => page,
+        Err(error) => {
+            print_field("warning", &format!("the erasure is recorded, but listing those agreements failed: {error}"));
+            return;
+        }
+    };
     for it in &page.agreements {
         let [start, end] = [it.start, it.end].map(format_time);
         let holder = format!("agreement {} covers {start} to {end}, until its last period is settled", it.id);
