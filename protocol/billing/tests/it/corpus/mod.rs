@@ -8,6 +8,7 @@
 mod agreements;
 mod devices;
 mod limits;
+mod neighbors;
 mod random;
 mod sandbox;
 
@@ -19,11 +20,21 @@ use serde_json::Value;
 use std::{collections::BTreeSet, fs};
 
 /// The files of the corpus, each of which has a test below.
-const FILES: [&str; 7] = ["availability", "cold-chain", "custom", "index-insurance", "limits", "metered", "sandbox"];
+const FILES: [&str; 8] =
+    ["availability", "cold-chain", "custom", "index-insurance", "limits", "metered", "neighbors", "sandbox"];
 
 /// Runs the cases of a file under each version. `run` hashes all that a case yields.
 fn check<Case: DeserializeOwned>(name: &str, run: fn(&Case, &'static Rules, &mut Keccak256)) {
-    for rules in Rules::SUPPORTED {
+    check_where(|_| true, name, run);
+}
+
+/// Like [`check`], for the versions that have the rule which the file covers.
+fn check_where<Case: DeserializeOwned>(
+    has_rule: fn(&Rules) -> bool,
+    name: &str,
+    run: fn(&Case, &'static Rules, &mut Keccak256),
+) {
+    for rules in Rules::SUPPORTED.iter().copied().filter(|rules| has_rule(rules)) {
         let mut found = String::new();
         for line in read(&format!("corpus/{name}.jsonl")).lines() {
             let case: Value = serde_json::from_str(line).unwrap();
@@ -82,6 +93,11 @@ fn long_metered_bills_as_recorded() {
 #[test]
 fn limits_apply_as_recorded() {
     check("limits", limits::run);
+}
+
+#[test]
+fn public_neighbors_count_as_recorded() {
+    check_where(|rules| rules.features.narrow_holds, "neighbors", neighbors::run);
 }
 
 #[test]
