@@ -3,28 +3,15 @@ use crate::{
     Agreement, Agreements,
     error::{AgreementError, Deadline, Result},
     evaluator::Evaluator,
-    installations::installations,
-    involved::names_of,
-    names::device_name,
     record::terms,
-    registry::Registry,
     retention::{first_time_of_neighbors, missing_history},
 };
-use alloy_primitives::B256;
-use pervade_billing::{
-    Carry, ItemPeriod, Period, Terms,
-    sources::{Channel, DeviceEdge, device_of},
-};
+use pervade_billing::{Carry, ItemPeriod, Period, Terms, sources::DeviceEdge};
 use pervade_contracts::{
-    agreements::{Annex, Offer, Source},
-    private::{DAY_SECONDS, Edge, Side, reaches_far},
+    agreements::{Annex, Offer},
+    private::{Edge, Side, reaches_far},
 };
-use pervade_history::{HistoryError, private::latest_state};
-use pervade_terms::templates;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Instant,
-};
+use std::collections::BTreeSet;
 
 /// The number of edges that are searched together. The first meter that is silent ends the search.
 const SEARCHED_EDGES_MAX: usize = 256;
@@ -95,90 +82,4 @@ pub(crate) fn pruned_problem(
         ))),
         found => found.map(|_| None),
     }
-}
-
-/// Returns the objection to an offer that takes a meter over from another agreement, if its first bill may lack the
-/// meter's last reading. The other bill has that reading however old it is, so both could charge for the same units.
-///
-/// The first `agreed` items are in force already. A node that cannot see the other agreement in time has no objection.
-pub(crate) fn distant_problem(
-    registry: &Registry<'_>,
-    offer: &Offer,
-    annex: &Annex,
-    terms: &Terms,
-    agreed: usize,
-) -> Result<Option<String>> {
-    let margin = offer.timing.marginSeconds;
-    let is_metered = templates::by_code_hash(offer.termsHash).is_some_and(|it| it.name == "metered");
-    if !terms.rules().features.narrow_holds || !reaches_far(margin) || !is_metered {
-        return Ok(None);
-    }
-
-    // The rest of the review needs time too.
-    let deadline = Deadline(Instant::now().checked_add(registry.engine.stores.call_time_max / 4));
-    let evaluator = Evaluator { deadline, ..Evaluator::new(registry.engine, offer, annex, terms, true)? };
-    let source = match first_distant(&evaluator, registry.has_private_role, agreed) {
-        Err(
-            AgreementError::Timeout
-            | AgreementError::NoHistory { .. }
-            | AgreementError::History(HistoryError::NotReader),
-        ) => None,
-        source => source?,
-    };
-    let Some(source) = source else { return Ok(None) };
-    let name = device_name(registry.engine, registry.has_private_role, source)?;
-    let days = Edge { side: Side::Before, time: 0, margin }.reach() / DAY_SECONDS;
-    Ok(Some(format!(
-        "Another agreement bills {name} before the start, and the meter has no reading from the last {days} days \
-         before it. Both agreements could then bill the same units. Sign once the meter has reported in those days, or \
-         set a `margin` that reaches back to its last reading."
-    )))
-}
-
-/// Returns the source of a new item that an earlier agreement bills, and that has no reading within reach of its start.
-fn first_distant<'a>(evaluator: &Evaluator<'a>, has_private_role: bool, agreed: usize) -> Result<Option<&'a Source>> {
-    let Evaluator { engine, offer, annex, deadline, .. } = *evaluator;
-    let margin = offer.timing.marginSeconds;
-    let reach = Edge { side: Side::Before, time: 0, margin }.reach();
-    let is_private = |source: &Source| offer.streams.iter().any(|it| it.may_share(source));
-
-    // A device that is newer than the reach has no reading beyond it. The others are searched by fleet and start.
-    let mut state = latest_state(&engine.stores);
-    let mut groups = BTreeMap::<(B256, u64), Vec<&Source>>::new();
-    for item in annex.items.iter().skip(agreed) {
-        deadline.check()?;
-        let start = offer.boundary(0).max(item.from);
-        let earliest = start.saturating_sub(reach);
-        for source in &item.sources {
-            let is_older = if is_private(source) {
-                has_private_role && state.batch(source.thing, 1)?.is_some_and(|it| it.blockTime < earliest)
-            } else {
-                state.first_registered_at(source.thing)?.is_none_or(|time| time < earliest)
-            };
-            if is_older {
-                let fleet = names_of(engine, false, source.thing)?.pop().unwrap_or(source.thing);
-                groups.entry((fleet, start)).or_default().push(source);
-            }
-        }
-    }
-
-    for ((fleet, start), mut sources) in groups {
-        deadline.check()?;
-        let earliest = start.saturating_sub(reach);
-        let devices = Vec::from_iter(sources.iter().copied().map(device_of));
-        let billed = installations(engine, has_private_role, fleet, &devices, &(earliest..start.saturating_sub(1)))?;
-        sources.retain(|it| billed.contains_key(&(device_of(it), it.property)));
-
-        // A search forward from the far end of the reach covers the same seconds, even if the start is still to come.
-        let edge = Edge { side: Side::After, time: earliest, margin };
-        let edge_of = |source: &Source| {
-            let channel = (!is_private(source)).then(|| Channel::of(source));
-            DeviceEdge { stream: source.thing, device: source.device, channel, edge }
-        };
-        let found = evaluator.neighbors(&sources.iter().copied().map(edge_of).collect())?;
-        if let Some(source) = sources.into_iter().find(|it| !found.contains_key(&edge_of(it))) {
-            return Ok(Some(source));
-        }
-    }
-    Ok(None)
 }

@@ -56,7 +56,7 @@ impl MeterRules for Agreements {
 
 /// Returns what the agreements that touch some Unix seconds say about devices of the thing or fleet `name`. The limits
 /// of the newest one prevail.
-pub(crate) fn installations(
+fn installations(
     engine: &Agreements,
     has_private_role: bool,
     name: B256,

@@ -73,6 +73,7 @@ mod signed_calendar;
 mod signing;
 mod stake;
 mod table;
+mod takeovers;
 mod terms_in_force;
 mod timeline;
 

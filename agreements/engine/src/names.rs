@@ -1,6 +1,6 @@
 //! Names for people: of accounts, currencies, devices and properties.
 use crate::{Agreements, Membership, error::Result, record::Head};
-use alloy_primitives::Address;
+use alloy_primitives::{Address, B256};
 use alloy_sol_types::sol;
 use pervade_billing::sources::device_of;
 use pervade_contracts::agreements::{Offer, Source};
@@ -87,7 +87,11 @@ pub(crate) fn property_of(engine: &Agreements, source: &Source) -> Result<Option
 
 /// Returns the ID of a source's device, or else its identifier or tag.
 pub(crate) fn device_name(engine: &Agreements, has_private_role: bool, source: &Source) -> Result<String> {
-    let device = device_of(source);
+    device_id(engine, has_private_role, device_of(source))
+}
+
+/// Like [`device_name`], for the name under which a device reports.
+pub(crate) fn device_id(engine: &Agreements, has_private_role: bool, device: B256) -> Result<String> {
     let view = engine.storage().latest_view();
     let private =
         PrivateView::if_available(&engine.stores, has_private_role).map(|mut it| it.id_of(device)).transpose()?;

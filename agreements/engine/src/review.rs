@@ -16,6 +16,7 @@ use crate::{
     retention,
     signing::{accepting, awaited_by_draft, consenting, needed_consents, reviewed},
     stake::Stake,
+    takeovers,
 };
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolValue;
@@ -92,7 +93,13 @@ pub fn review_offer(engine: &Agreements, viewer: &Viewer, request: ReviewRequest
             let mut accounts = BTreeSet::from_iter(awaited(engine, &agreement, offer)?);
             accounts.remove(&account);
             let awaited = accounts.into_iter().map(|it| named(engine, it)).collect::<Result<_>>()?;
-            AgreementReview { awaited, ..consent::review(&registry, &agreement, offer, account)? }
+            let mut review = AgreementReview { awaited, ..consent::review(&registry, &agreement, offer, account)? };
+            if engine.owners(offer)?.contains(&account)
+                && let Some(message) = takeovers::problem_of_shares(&registry, &agreement, offer)?
+            {
+                add_finding(&mut review, takeovers::CODE, message, &overrides);
+            }
+            review
         }
         annex => {
             examine(&registry, offer, &*annex?, &terms(engine, &agreement)?, Some(&agreement), account, &overrides)?
@@ -230,8 +237,10 @@ pub(crate) fn examine(
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
     let agreed = replaced.map_or(0, |it| it.annex.items.len());
-    if is_party && let Some(message) = edges::distant_problem(registry, offer, annex, terms, agreed)? {
-        add_finding(&mut review, "distant-reading", message, overrides);
+    if (is_party || engine.owners(offer)?.contains(&account))
+        && let Some(message) = takeovers::problem_of_items(registry, offer, annex, terms, agreed)?
+    {
+        add_finding(&mut review, takeovers::CODE, message, overrides);
     }
     if let Some(agreement) = amended {
         corrections::check(engine, agreement, proposal, registry.has_private_role, &mut review, overrides)?;

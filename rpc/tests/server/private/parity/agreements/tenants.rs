@@ -131,6 +131,13 @@ async fn check_move(path: usize, devices: &[u32]) {
     assert_eq!(released, [count * 100 * 2 * 240; 2], "version 3 estimates each side by its own history");
 }
 
+/// Returns whether the supplier's review of an offer file misses a reading within the first bill's reach.
+async fn objects(homes: &Homes, offer: &Value) -> bool {
+    let request = json!({"offer": offer, "account": signer().address()});
+    let review: AgreementReview = homes.market.call("pervade_draftAgreement", request).await;
+    review.findings.iter().any(|it| it.code == "distant-reading")
+}
+
 fn under_version_3(network: &mut NetworkParams) {
     network.protocol_version = ProtocolVersion::V3;
 }
@@ -156,11 +163,6 @@ async fn a_public_reading_with_another_mapping_does_not_stand_for_the_nearest_on
 async fn long_a_move_after_96_silent_days_needs_a_margin_with_which_the_bills_add_up() {
     for path in [PUBLIC, PRIVATE] {
         let mut homes = Homes::new(path, |_| ()).await;
-        let objects = async |homes: &Homes, offer: &Value| {
-            let request = json!({"offer": offer, "account": signer().address()});
-            let review: AgreementReview = homes.market.call("pervade_draftAgreement", request).await;
-            review.findings.iter().any(|it| it.code == "distant-reading")
-        };
         // The move is in hour 2,406.
         let mut old = homes.offer("2100-01-01T06:00:00Z", [1]);
         old["period"] = json!("100d");
@@ -169,6 +171,7 @@ async fn long_a_move_after_96_silent_days_needs_a_margin_with_which_the_bills_ad
         homes.report([(1, 0, 0)]).await;
         assert!(!objects(&homes, &new).await, "no other agreement bills the meter");
         let old = homes.market.agree_to_file(old).await;
+        assert!(objects(&homes, &new).await, "the meter can fall silent before the first bill's reach");
 
         homes.market.wait_until(102 * 60);
         homes.report((6..=102).step_by(6).map(|hour| (1, hour, 2 * hour))).await;
@@ -187,6 +190,29 @@ async fn long_a_move_after_96_silent_days_needs_a_margin_with_which_the_bills_ad
         });
         assert_eq!(paid, [100 * (2 * 96 + 2_304), 100 * (12 + 2 * 12)]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_the_review_objects_to_a_distant_last_reading_without_seeing_a_previous_agreement() {
+    for path in [PUBLIC, PRIVATE] {
+        let mut homes = Homes::new(path, |_| ()).await;
+        // The start is in hour 2,406, so the first bill's 92 days reach back to hour 198.
+        let offer = homes.offer("2100-04-11T06:00:00Z", [1]);
+        homes.market.wait_until(197 * 60);
+        homes.report([(1, 197, 0)]).await;
+        homes.market.wait_until(2_400 * 60);
+        assert!(objects(&homes, &offer).await);
+
+        homes.report([(1, 198, 2)]).await;
+        assert!(!objects(&homes, &offer).await, "the first bill has this reading");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_meter_that_has_never_reported_has_no_distant_reading() {
+    let homes = Homes::new(PUBLIC, |_| ()).await;
+    homes.market.wait_until(2_400 * 60);
+    assert!(!objects(&homes, &homes.offer("2100-04-11T06:00:00Z", [1])).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
