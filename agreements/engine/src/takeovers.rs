@@ -66,8 +66,12 @@ pub(crate) fn problem_of_items(
     };
     let schema = Schema::of_template(build)?;
     let mut meters = Meters::new();
+    // Most items have the same parameters.
+    let mut registers = BTreeMap::new();
     for item in annex.items.iter().skip(agreed) {
-        for source in item.sources.iter().take(schema.register_count(&item.parameters)) {
+        registry.deadline.check()?;
+        let count = *registers.entry(&item.parameters[..]).or_insert_with(|| schema.register_count(&item.parameters));
+        for source in item.sources.iter().take(count) {
             let is_private = offer.streams.iter().any(|it| it.may_share(source));
             let channel = (!is_private).then(|| Channel::of(source));
             let meter = Meter { thing: source.thing, device: source.device, channel };
