@@ -80,17 +80,18 @@ finish() {
   done
 }
 
-# measure NAME COMMAND...: runs the command, and saves its exit status, its start and its duration.
+# measure NAME COMMAND...: runs the command, and saves its exit status, its start, its duration and its CPU time.
+# Phases overlap, so only the CPU time shows what each one costs. It lacks the processes for which nobody has waited.
 measure() {
-  local started=$SECONDS
-  ("${@:2}")
-  echo "$? $started $((SECONDS - started))" > "$work/$1.result"
+  local started=$SECONDS TIMEFORMAT='%0U + %0S'
+  { time ("${@:2}" 2>&3 3>&-); } 3>&2 2> "$work/$1.cpu"
+  echo "$? $started $((SECONDS - started)) $(($(tail -1 "$work/$1.cpu")))" > "$work/$1.result"
 }
 
 # record NAME COUNTER: adds a phase that has ended to the totals and the table.
 record() {
-  local log=$work/$1.log status=killed started=0 seconds=0 passed failed note=''
-  [ ! -s "$work/$1.result" ] || read -r status started seconds < "$work/$1.result"
+  local log=$work/$1.log status=killed started=0 seconds=0 cpu=0 passed failed note=''
+  [ ! -s "$work/$1.result" ] || read -r status started seconds cpu < "$work/$1.result"
   read -r passed failed < <("count_$2" < "$log" | awk '{ passed += $1; failed += $2 } END { print passed + 0, failed + 0 }')
 
   if [ "$status" != 0 ]; then
@@ -107,8 +108,9 @@ record() {
 
   total_passed=$((total_passed + passed))
   total_failed=$((total_failed + failed))
-  echo "=== $1: status $status after $seconds s, $passed passed, $failed failed"
-  row "$1" "$(minutes "$started")" "$(minutes "$seconds")" "$passed" "$failed" "$note" >> "$work/table"
+  echo "=== $1: status $status after $seconds s and $cpu s of CPU time, $passed passed, $failed failed"
+  row "$1" "$(minutes "$started")" "$(minutes "$seconds")" "$(minutes "$cpu")" "$passed" "$failed" "$note" \
+    >> "$work/table"
   [ "$failed" -eq 0 ] || failures "$log" | sed "s/^/$1: /" >> "$work/failures"
 }
 
@@ -122,7 +124,7 @@ failures() {
 
 minutes() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
-row() { printf '%-16s %7s %7s %7s %7s%s\n' "${@:1:5}" "${6:+  $6}"; }
+row() { printf '%-16s %7s %7s %7s %7s %7s%s\n' "${@:1:6}" "${7:+  $7}"; }
 
 # Prints the names of the plan's phases, without running them.
 # shellcheck disable=SC2317,SC2329 # The plan calls these functions.
@@ -156,7 +158,7 @@ run_plan() {
     cat "$work/failures"
   fi
   echo
-  row phase start time passed failed
+  row phase start time cpu passed failed
   cat "$work/table"
   echo
   echo "total time: $SECONDS s"
