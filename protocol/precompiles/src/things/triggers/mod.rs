@@ -20,7 +20,7 @@
 //!   +7  to +9 the devices and reporter of a private trigger                                 private/
 //!   +10 and +11 failed firings                                                              failures.rs
 //! Triggers on a thing or fleet at keccak256(generation . keccak256(thing . 10))             list.rs
-//! Triggers on a fleet's instances at keccak256(fleet number . 11)                           changes.rs
+//! Triggers on a fleet's instances at keccak256(fleet number + 2^64 * generation . 11)       changes.rs
 //! Number of changes to a fleet's settings at keccak256(fleet number . 12)                   changes.rs
 //! ```
 mod batch;
