@@ -195,7 +195,7 @@ async fn long_the_bill_of_one_item_says_that_there_are_others() {
         "item       2 of 2",
     );
     // The node knows an erased device no better than this one.
-    market.refuses("customer", "agreement prove 1 gone.json --device urn:example:gone", "its readings are erased");
+    market.refuses("customer", "agreement prove 1 gone.json --device urn:example:gone", "readings are erased");
 }
 
 #[test]

@@ -64,7 +64,9 @@ impl NodeRpc for ScriptedNode {
                 json!(found.map(|found| PrivateDefinition { stream: STREAM, definition: found.encode().into() }))
             }
             "eth_call" if is_call(sequenceOfCall::SELECTOR) => {
-                let own = self.past.batches.iter().filter(|gateway| self.gateways.contains(gateway));
+                let data: Bytes = serde_json::from_value(params[0]["data"].clone()).unwrap();
+                let asked = sequenceOfCall::abi_decode(&data).unwrap().gateway;
+                let own = self.past.batches.iter().filter(|gateway| **gateway == asked);
                 json!(B256::with_last_byte(own.count() as u8))
             }
             "eth_call" if is_call(batchOfCall::SELECTOR) => {
