@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Tests clients with large installations against a fresh development node, in the same way as run.sh.
 #
-#     more.sh PERVADE_BINARY [NAME...]    runs ape, vyper, ponder or traces (1,000 blocks compared with anvil); default: all
+#     more.sh PERVADE_BINARY [NAME...]    runs hardhat, wot, ape, vyper, ponder or traces (1,000 blocks compared with
+#                                         anvil); default: all
 #     more.sh --install                   only installs these clients and those of run.sh
 #
-# The installation takes about 500 MB and uses lock files. Set OTTERSCAN to the directory with Otterscan's files to test
+# The installation takes about 1 GB and uses lock files. Set OTTERSCAN to the directory with Otterscan's files to test
 # it too.
 set -euo pipefail
 # Resolve the binary's path before changing directory.
@@ -14,6 +15,8 @@ venv=${PERVADE_CLIENTS_VENV:-$PWD/.venv}-ape
 indexer=../../contracts/examples/indexer
 
 ./run.sh --install
+./hardhat.sh --install
+./wot.sh --install
 retry_once() { "$@" || { sleep 10; "$@"; }; }
 if ! cmp --silent "$indexer/package-lock.json" "$indexer/node_modules/.installed"; then
   (cd "$indexer" && retry_once npm ci --silent --ignore-scripts && cp package-lock.json node_modules/.installed)
@@ -34,6 +37,9 @@ setup "$1"
 # This test runs first, because it needs an empty chain.
 ! wanted traces || CLIENT_S_MAX=1800 client traces node traces.mjs "$http" "$ws" "$(../install-anvil.sh)" "${TRACED_BLOCKS:-1000}"
 [ -z "${OTTERSCAN:-}" ] || client otterscan node otterscan.mjs "$http" "$ws" "$OTTERSCAN"
+! wanted hardhat || client hardhat ./hardhat.sh "$http" "$1"
+# This test starts its own node, because the gateway must be allowed to reach the things.
+! wanted wot || client wot ./wot.sh "$1"
 ! wanted ape || client ape ./ape.sh "$http" "$venv"
 ! wanted vyper || client vyper "${venv%-ape}/bin/python" vyper_contract.py "$http" "$venv/bin/vyper"
 ! wanted ponder || client ponder node ponder.mjs "$http" "$ws"

@@ -57,13 +57,9 @@ exec 9<&-
 [ "${1:-}" != --install ] || exit 0
 . ./driver.sh
 setup "$@"
-# Prepare later clients in the background at low priority.
+# Prepare a later client in the background at low priority.
 (cd ../../sdk/c && exec nice cargo build --release --quiet) &
 c=$!
-nice ./hardhat.sh --install &
-hardhat=$!
-nice ./wot.sh --install &
-wot=$!
 
 client ethers node ethers.mjs "$http" "$ws"
 client viem node viem.mjs "$http" "$ws"
@@ -87,11 +83,6 @@ client cast ./cast.sh "$http" "$ws"
 client curl ./curl.sh "$http" "$venv/bin/python"
 client forge ./forge.sh "$http" "$before_contracts" "$after_contracts"
 client terms ./terms.sh
-wait "$hardhat"
-client hardhat ./hardhat.sh "$http" "${1#--url}"
 wait "$c"
 client c ../../sdk/c/check.sh "$http"
-wait "$wot"
-# This test starts its own node, because the gateway must be allowed to reach the things.
-[ "$1" = --url ] || client wot ./wot.sh "$1"
 summarize
