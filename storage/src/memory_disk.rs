@@ -82,6 +82,13 @@ impl MemoryDisk {
         self.state.lock().ignores_syncs = true;
     }
 
+    /// Overwrites or deletes a record to simulate damage, and returns the previous value. An unknown column has none.
+    pub fn replace_record(&self, column: &str, key: &[u8], value: Option<Bytes>) -> Option<Bytes> {
+        let column = Column::ALL.into_iter().find(|known| known.name() == column)?;
+        let (_, _, previous) = self.state.lock().apply([(column, key.to_vec(), value)]).pop()?;
+        previous
+    }
+
     pub(crate) fn get(&self, column: Column, key: &[u8]) -> Option<Bytes> {
         self.state.lock().columns.get(column as usize)?.get(key).cloned()
     }

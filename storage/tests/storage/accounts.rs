@@ -1,7 +1,7 @@
 //! Tests the index by account. The fixture's block N has the sender N, and all of its transactions go to account 9.
-use crate::chain::{Chain, block};
-use alloy_primitives::Address;
-use pervade_storage::{ACCOUNT_INDEX_STEP_MAX, Direction, HistoryMode, Involvement, StateChanges, Storage};
+use crate::chain::{Chain, block, open_in_memory};
+use alloy_primitives::{Address, Bytes};
+use pervade_storage::{ACCOUNT_INDEX_STEP_MAX, Direction, HistoryMode, Involvement, MemoryDisk, StateChanges, Storage};
 use rocksdb::{DB, IteratorMode, Options};
 
 const RECIPIENT: u8 = 9;
@@ -28,58 +28,42 @@ fn candidates(storage: &Storage, account: u8) -> Vec<u64> {
     oldest_first
 }
 
-/// Replaces or deletes a record of a block while the database is closed, and returns the previous one.
-fn replace_record(chain: &mut Chain, column: &str, number: u64, record: Option<Vec<u8>>) -> Option<Vec<u8>> {
-    chain.storage().sync().unwrap();
-    chain.storage = None;
-    let previous = {
-        let path = chain.dir.path().join("db");
-        let names = DB::list_cf(&Options::default(), &path).unwrap();
-        let database = DB::open_cf(&Options::default(), &path, names).unwrap();
-        let handle = database.cf_handle(column).unwrap();
-        let key = number.to_be_bytes();
-        let previous = database.get_cf(handle, key).unwrap();
-        match record {
-            Some(record) => database.put_cf(handle, key, record).unwrap(),
-            None => database.delete_cf(handle, key).unwrap(),
-        }
-        previous
-    };
-    chain.open();
-    previous
-}
-
 #[test]
 fn index_continues_beyond_an_unreadable_block_and_searches_fail_at_it() {
     // The index reaches block 3 from above, from below, or has ended with it.
     for (column, indexed_blocks) in [("bodies", 0), ("bodies", 1), ("headers", 0), ("headers", 1), ("headers", 3)] {
-        for damaged in [None, Some(vec![0_u8])] {
+        for damaged in [None, Some(Bytes::from_static(&[0]))] {
             let case = format!("{column} {damaged:?} after {indexed_blocks} blocks");
-            let mut chain = Chain::new(HistoryMode::Archive);
-            commit(chain.storage(), &vec![1; indexed_blocks]);
-            index_all(chain.storage());
-            commit(chain.storage(), &vec![1; 6 - indexed_blocks]);
-            let intact = replace_record(&mut chain, column, 3, damaged);
+            let disk = MemoryDisk::default();
+            let storage = open_in_memory(&disk);
+            commit(&storage, &vec![1; indexed_blocks]);
+            index_all(&storage);
+            commit(&storage, &vec![1; 6 - indexed_blocks]);
+            storage.sync().unwrap();
+            let key = 3_u64.to_be_bytes();
+            let intact = disk.replace_record(column, &key, damaged);
 
             // Without the hash of its last block, the index starts over and meets that block again.
-            let failed_steps = (0..3).filter(|_| chain.storage().index_accounts().is_err()).count();
+            let storage = open_in_memory(&disk);
+            let failed_steps = (0..3).filter(|_| storage.index_accounts().is_err()).count();
             assert!((1..=2).contains(&failed_steps), "{case}");
-            chain.open();
-            assert!(chain.storage().index_accounts().unwrap(), "{case}");
+            let storage = open_in_memory(&disk);
+            assert!(storage.index_accounts().unwrap(), "{case}");
 
             // `None` stands for an error.
             let search = |account: u8, from: u64, direction: Direction| -> Vec<Option<u64>> {
                 let wanted = Involvement::Any(Address::with_last_byte(account));
-                chain.storage().blocks_with_account(wanted, from, direction).unwrap().map(Result::ok).collect()
+                storage.blocks_with_account(wanted, from, direction).unwrap().map(Result::ok).collect()
             };
             assert_eq!(search(5, 4, Direction::Forward), [Some(5)], "{case}");
             assert_eq!(search(1, 2, Direction::Backward), [Some(1)], "{case}");
             assert_eq!(search(5, 6, Direction::Backward), [Some(5), None], "{case}");
             assert_eq!(search(1, 0, Direction::Forward), [Some(1), None], "{case}");
 
-            replace_record(&mut chain, column, 3, intact);
-            assert_eq!(candidates(chain.storage(), 3), [3], "{case}");
-            assert_eq!(candidates(chain.storage(), 5), [3, 5], "{case}");
+            disk.replace_record(column, &key, intact);
+            let storage = open_in_memory(&disk);
+            assert_eq!(candidates(&storage, 3), [3], "{case}");
+            assert_eq!(candidates(&storage, 5), [3, 5], "{case}");
         }
     }
 }

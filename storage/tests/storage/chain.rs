@@ -7,8 +7,8 @@ use alloy_consensus::{
 use alloy_primitives::{Address, B256, Log, LogData, Signature, TxKind, U256};
 use pervade_chainspec::ChainSpec;
 use pervade_storage::{
-    ExecutedBlock, HistoryMode, Receipt, RecoveredBlock, StateChanges, Storage, StorageError, StorageOptions,
-    Transaction, logs_bloom,
+    ExecutedBlock, HistoryMode, MemoryDisk, Receipt, RecoveredBlock, StateChanges, Storage, StorageError,
+    StorageOptions, Transaction, logs_bloom,
 };
 use std::{fs, path::Path, sync::Arc};
 use tempfile::TempDir;
@@ -123,6 +123,12 @@ impl Chain {
         }
         assert!(matches!(storage.view_at(head + 1), Err(StorageError::UnknownBlock { .. })));
     }
+}
+
+/// Opens an in-memory disk with empty caches. That takes a small part of the time that RocksDB needs.
+pub fn open_in_memory(disk: &MemoryDisk) -> Storage {
+    let options = StorageOptions { history: HistoryMode::Archive, ..StorageOptions::default() };
+    Storage::open_in_memory(disk, &spec(""), options).unwrap()
 }
 
 /// Creates a temporary directory, in memory if possible so that syncs are free.
