@@ -8,6 +8,7 @@ mod corruption;
 mod cost;
 mod disk_use;
 mod logs;
+mod lost_records;
 mod maintenance;
 mod memory;
 mod model;
