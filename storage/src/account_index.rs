@@ -14,7 +14,6 @@ use crate::{
     Direction, RecoveredBlock, StorageError, Transaction,
     backend::ReadPattern,
     batch::DatabaseBatch,
-    blocks::{missing, read_block},
     codec::{
         RecordCursor,
         key::{INVOLVED_PREFIX, block_key, involved_block, involved_prefix, unreadable_prefix},
@@ -188,11 +187,7 @@ fn first_with_transactions(store: &Store) -> u64 {
 
 /// Returns a block that the chain must have, unless it has just been pruned.
 fn retained_block(store: &Store, number: u64) -> Result<Arc<RecoveredBlock>, StorageError> {
-    if let Some(recent) = store.recent.get(number) {
-        return Ok(recent.block.clone());
-    }
-    let stored = store.explain_missing(number, read_block(&store.database, number))?;
-    stored.map(Arc::new).ok_or_else(|| missing(Column::Headers, number))
+    store.block(number)?.ok_or(StorageError::UnknownBlock { number })
 }
 
 /// Returns the hash of a block, if its header can be read.
@@ -303,19 +298,10 @@ impl AccountBlocks<'_> {
         let listed = self.listed.nearest(from, self.direction)?.filter(|number| self.indexed.contains(number));
         let unreadable = self.unreadable.nearest(from, self.direction)?.filter(|number| self.indexed.contains(number));
         let entries = listed.into_iter().chain(unreadable);
-        let found = match self.direction {
+        Ok(match self.direction {
             Direction::Forward => entries.min().or(Some(self.indexed.end)),
             Direction::Backward => entries.max().or(self.indexed.start.checked_sub(1)),
-        };
-
-        // The error must come from here, because a caller takes a block without a header for one that does not exist.
-        if let Some(number) = unreadable
-            && found == unreadable
-            && number >= self.store.first_block()
-        {
-            retained_block(self.store, number)?;
-        }
-        Ok(found)
+        })
     }
 }
 

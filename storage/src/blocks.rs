@@ -70,7 +70,7 @@ fn for_each_entry(
 }
 
 /// Returns the error for a block that lacks its records in a column.
-pub(crate) fn missing(column: Column, number: u64) -> StorageError {
+fn missing(column: Column, number: u64) -> StorageError {
     StorageError::Corrupt { column: column.name(), reason: format!("records of block {number} are missing") }
 }
 

@@ -4,6 +4,7 @@ use crate::{
     account_index::AccountIndexState,
     backend::Database,
     block_watch::BlockNumberWatch,
+    blocks::read_block,
     codec::{
         block::{decode_header, decode_header_prefix},
         key::block_key,
@@ -15,6 +16,7 @@ use crate::{
     observations::ObservationsState,
     overlay::Tip,
     recent::RecentBlocks,
+    records::Record,
     state_cache::{StateCache, StateId},
     writer::WriteQueue,
 };
@@ -158,11 +160,56 @@ impl Store {
         read
     }
 
+    /// Reads something that every retained block has in `column`. Returns `None` only for a block that is not retained.
+    ///
+    /// # Errors
+    /// Returns [`StorageError::Corrupt`] if the record is lost, and the errors of `read`.
+    pub(crate) fn read_retained<T>(
+        &self,
+        column: Column,
+        number: u64,
+        read: impl Fn() -> Result<Option<T>, StorageError>,
+    ) -> Result<Option<T>, StorageError> {
+        if let Some(found) = read()? {
+            return Ok(Some(found));
+        }
+
+        // A commit or a backfill may have added the block since, and pruning or an unwind can remove it at any time.
+        // The record is lost only if the block is retained both before and after a read.
+        let is_retained = || self.is_visible(number) && self.check_has_block(number).is_ok();
+        let unwinds = self.unwinds.load(Ordering::SeqCst);
+        if unwinds % 2 == 1 || !is_retained() {
+            return Ok(None);
+        }
+        let found = read()?;
+        if found.is_none() && is_retained() && unwinds == self.unwinds.load(Ordering::SeqCst) {
+            return Err(StorageError::lost_record(column, number));
+        }
+        Ok(found)
+    }
+
+    /// Reads a block's record in the column of headers or of bodies, with [`Self::read_retained`].
+    pub(crate) fn block_record(&self, column: Column, number: u64) -> Result<Option<Record<'_>>, StorageError> {
+        self.read_retained(column, number, || self.database.get(column, &block_key(number)))
+    }
+
+    /// Implements [`crate::Storage::block`].
+    pub(crate) fn block(&self, number: u64) -> Result<Option<Arc<RecoveredBlock>>, StorageError> {
+        if let Some(recent) = self.recent.get(number) {
+            return Ok(Some(recent.block.clone()));
+        }
+        if !self.is_visible(number) {
+            return Ok(None);
+        }
+        let read = self.read_retained(Column::Headers, number, || read_block(&self.database, number));
+        Ok(self.explain_missing(number, read)?.map(Arc::new))
+    }
+
     pub(crate) fn block_hash(&self, number: u64) -> Result<Option<B256>, StorageError> {
         if let Some(recent) = self.recent.get(number) {
             return Ok(Some(recent.block.hash));
         }
-        match self.database.get(Column::Headers, &block_key(number))? {
+        match self.block_record(Column::Headers, number)? {
             None => Ok(None),
             Some(record) => Ok(Some(decode_header_prefix(&record)?.0)),
         }
@@ -198,7 +245,7 @@ impl Store {
         if !self.is_visible(number) {
             return Ok(None);
         }
-        let record = self.database.get(Column::Headers, &block_key(number))?;
+        let record = self.block_record(Column::Headers, number)?;
         record.map(|record| Ok(decode_header(&record)?.2)).transpose()
     }
 }

@@ -1,5 +1,5 @@
 //! The error type of this crate.
-use crate::RulesMismatch;
+use crate::{RulesMismatch, columns::Column};
 use alloy_primitives::B256;
 use pervade_formats::FormatError;
 use std::{path::PathBuf, sync::Once};
@@ -203,14 +203,15 @@ pub enum StorageError {
     },
 }
 
+/// The advice for a damaged database.
+const REPAIR: &str = "stop the node, and move only the \"db\" subdirectory of the data directory away so that the node \
+                      syncs the chain again";
+
 /// Returns the recovery advice for a RocksDB error. RocksDB does not always name the corrupt file itself.
-fn recovery_hint(error: &rocksdb::Error) -> &'static str {
+fn recovery_hint(error: &rocksdb::Error) -> String {
     match error.kind() {
-        rocksdb::ErrorKind::Corruption => {
-            "; a database file is corrupt: stop the node, and move only the \"db\" subdirectory of the data \
-             directory away so that the node syncs the chain again"
-        }
-        _ => "",
+        rocksdb::ErrorKind::Corruption => format!("; a database file is corrupt: {REPAIR}"),
+        _ => String::new(),
     }
 }
 
@@ -225,6 +226,12 @@ impl StorageError {
                 | Self::Stopped { .. }
                 | Self::StateRoot { .. }
         )
+    }
+
+    /// Returns the error for a retained block that has no record in a column, and counts it as corruption.
+    pub(crate) fn lost_record(column: Column, number: u64) -> Self {
+        metrics::counter!("pervade_corrupt_reads_total", "store" => "database").increment(1);
+        Self::Corrupt { column: column.name(), reason: format!("the record of block {number} is lost; {REPAIR}") }
     }
 
     /// Returns a `map_err` closure that wraps a RocksDB error with the failed operation. It counts corruption, because

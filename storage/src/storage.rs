@@ -11,11 +11,11 @@ use crate::{
     account_index::AccountIndex,
     backfill::Backfill,
     batch::DatabaseBatch,
-    blocks::{read_block, read_receipts},
+    blocks::read_receipts,
     codec::{
         block::{decode_header_prefix, decode_location, decode_transaction_count},
         chunk::{CHUNK_ENTRIES, ChunkReader, decode_receipt, decode_transaction},
-        key::{block_key, chunk_key},
+        key::chunk_key,
         meta::{self, decode_u64},
     },
     columns::Column,
@@ -25,6 +25,7 @@ use crate::{
     log_index::{self, LogIndex},
     maintenance::{ContentScrubber, IntegrityCheck, Pruner},
     observations::{IndexUpdater, ObservationIndex, SkippedItems},
+    records::Record,
     seal::Seals,
     snapshot::StateExport,
     unwind::Unwinder,
@@ -354,6 +355,9 @@ impl Storage {
 }
 
 /// Reading blocks, transactions and receipts.
+///
+/// A read by number or location never returns `None` for what a retained block must have. A lost record is reported as
+/// [`StorageError::Corrupt`], so that no reader of a range takes the block for one that does not exist.
 impl Storage {
     /// Returns the number of the canonical block with this hash.
     ///
@@ -395,7 +399,7 @@ impl Storage {
         if !self.store().is_visible(number) {
             return Ok(None);
         }
-        let record = self.store().database.get(Column::Headers, &block_key(number))?;
+        let record = self.store().block_record(Column::Headers, number)?;
         record.map(|record| Ok(decode_header_prefix(&record)?.1)).transpose()
     }
 
@@ -405,14 +409,7 @@ impl Storage {
     /// Returns [`StorageError::BlockPruned`] for a pruned block, or another error if a record is unreadable or
     /// missing.
     pub fn block(&self, number: u64) -> Result<Option<Arc<RecoveredBlock>>, StorageError> {
-        if let Some(recent) = self.store().recent.get(number) {
-            return Ok(Some(recent.block.clone()));
-        }
-        if !self.store().is_visible(number) {
-            return Ok(None);
-        }
-        let read = read_block(&self.store().database, number);
-        Ok(self.store().explain_missing(number, read)?.map(Arc::new))
+        self.store().block(number)
     }
 
     /// Returns the number and the receipts of each block in `first..=last` that has logs, without reading the database.
@@ -440,7 +437,7 @@ impl Storage {
         if !self.store().is_visible(number) {
             return Ok(None);
         }
-        let read = read_receipts(&self.store().database, number);
+        let read = self.store().read_retained(Column::Bodies, number, || read_receipts(&self.store().database, number));
         Ok(self.store().explain_missing(number, read)?.map(Arc::new))
     }
 
@@ -452,8 +449,7 @@ impl Storage {
         if !self.store().is_visible(number) {
             return Ok(None);
         }
-        let record =
-            self.store().explain_missing(number, self.store().database.get(Column::Bodies, &block_key(number)))?;
+        let record = self.store().explain_missing(number, self.store().block_record(Column::Bodies, number))?;
         record.map(|record| decode_transaction_count(&record)).transpose()
     }
 
@@ -480,10 +476,8 @@ impl Storage {
         if !self.store().is_visible(location.block_number) {
             return Ok(None);
         }
-        let (chunk, index) = chunk_position(location.index);
-        let key = chunk_key(location.block_number, chunk);
-        let record = self.store().database.get(Column::Transactions, &key);
-        let Some(record) = self.store().explain_missing(location.block_number, record)? else { return Ok(None) };
+        let Some(record) = self.chunk(Column::Transactions, location)? else { return Ok(None) };
+        let (_, index) = chunk_position(location.index);
         let entries = ChunkReader::transactions(&record)?;
         if index >= entries.len() {
             return Ok(None);
@@ -502,10 +496,8 @@ impl Storage {
         if !self.store().is_visible(location.block_number) {
             return Ok(None);
         }
-        let (chunk, index) = chunk_position(location.index);
-        let key = chunk_key(location.block_number, chunk);
-        let record = self.store().database.get(Column::Receipts, &key);
-        let Some(record) = self.store().explain_missing(location.block_number, record)? else { return Ok(None) };
+        let Some(record) = self.chunk(Column::Receipts, location)? else { return Ok(None) };
+        let (_, index) = chunk_position(location.index);
         let (mut gas, mut logs, entries) = ChunkReader::receipts(&record)?;
         if index >= entries.len() {
             return Ok(None);
@@ -516,6 +508,21 @@ impl Storage {
             logs = logs.saturating_add(earlier.logs.len() as u64);
         }
         Ok(Some((decode_receipt(entries.entry(index)?)?, gas, logs)))
+    }
+
+    /// Returns the chunk of transactions or receipts for a location, or `None` if the block ends before that chunk.
+    fn chunk(&self, column: Column, location: TransactionLocation) -> Result<Option<Record<'_>>, StorageError> {
+        let store = self.store();
+        let number = location.block_number;
+        let (chunk, _) = chunk_position(location.index);
+        let read = || store.database.get(column, &chunk_key(number, chunk));
+        if let Some(record) = store.explain_missing(number, read())? {
+            return Ok(Some(record));
+        }
+        if self.transaction_count(number)?.is_none_or(|count| location.index >= count) {
+            return Ok(None);
+        }
+        store.explain_missing(number, store.read_retained(column, number, read))
     }
 }
 
@@ -588,8 +595,8 @@ impl Storage {
 /// The index by account.
 impl Storage {
     /// Returns the retained blocks from `from` on that can have a transaction in which an account has a part. Those are
-    /// the blocks that the index lists, and all that it does not cover yet. The iterator ends with an error at a block
-    /// that could not be indexed and is still unreadable.
+    /// the blocks that the index lists, and all that it does not cover yet or could not read. The caller reads each
+    /// with [`Self::block`], which fails for a damaged one.
     ///
     /// # Errors
     /// Returns an error if the database cannot be read.

@@ -50,10 +50,11 @@ fn index_continues_beyond_an_unreadable_block_and_searches_fail_at_it() {
             let storage = open_in_memory(&disk);
             assert!(storage.index_accounts().unwrap(), "{case}");
 
-            // `None` stands for an error.
+            // A search reads each candidate. `None` stands for an error.
             let search = |account: u8, from: u64, direction: Direction| -> Vec<Option<u64>> {
                 let wanted = Involvement::Any(Address::with_last_byte(account));
-                storage.blocks_with_account(wanted, from, direction).unwrap().map(Result::ok).collect()
+                let numbers = storage.blocks_with_account(wanted, from, direction).unwrap().map(Result::unwrap);
+                numbers.map(|number| storage.block(number).ok().map(|block| block.unwrap().number())).collect()
             };
             assert_eq!(search(5, 4, Direction::Forward), [Some(5)], "{case}");
             assert_eq!(search(1, 2, Direction::Backward), [Some(1)], "{case}");

@@ -73,7 +73,7 @@ pub fn walk(
             if !std::mem::take(&mut is_first) && started.elapsed() > stores.call_time_max {
                 return Ok(Some(LogPageCursor { block: *number, log: LogPageCursor::END }));
             }
-            // An imported chain has no receipts for the blocks before its history.
+            // A block is absent only if it has just been unwound. A pruned or damaged one is an error.
             let (Some(receipts), Some(block)) = (storage.receipts(*number)?, storage.block(*number)?) else { continue };
             for at in matching(filter, &receipts).into_iter().rev() {
                 let (_, _, log) = at;
