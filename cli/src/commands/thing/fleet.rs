@@ -26,7 +26,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 /// The subcommands of `pervade fleet`. `pervade thing show`, `watch`, `grant` and `remove` also accept fleets.
 #[derive(Debug, Subcommand)]
 pub enum FleetCommand {
-    /// Register a fleet, or update it by repeating all flags. The ID and the topic contain placeholders
+    /// Register or update a fleet. The ID and the topic contain placeholders
     Add(Box<FleetArgs>),
     /// Enroll devices or update their placeholder values, or set how many devices gateways may enroll
     Enroll(EnrollArgs),
