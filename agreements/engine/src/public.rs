@@ -3,7 +3,7 @@ use crate::{
     continuations::Continuations,
     error::{AgreementError, Result},
     evaluator::Evaluator,
-    logs::{Lookup, header},
+    logs::{Lookup, header, receipts},
 };
 use alloy_primitives::B256;
 use alloy_sol_types::SolEvent;
@@ -93,6 +93,52 @@ pub(crate) fn neighbors(evaluator: &Evaluator<'_>, edge: Edge, edges: &[DeviceEd
     }
 }
 
+/// Finds a reading within the margin before an edge for each of some channels that has one. It need not be the nearest,
+/// so no bill can use it. The result can also have more distant readings.
+///
+/// The index leads to each thing's last block before the edge, and no block is read twice. A thing that reports thus
+/// costs one lookup and at most one block, and a silent one costs only lookups, however long the margin is.
+pub(crate) fn any_readings(evaluator: &Evaluator<'_>, edge: Edge, edges: &[DeviceEdge]) -> Result<Neighbors> {
+    let storage = evaluator.engine.storage();
+    let wanted_from = edge.time.saturating_sub(u64::from(edge.margin) + lead_seconds_max(evaluator.terms.rules()));
+    let (first, seen_from) = match first_block_from(storage, wanted_from, evaluator.block) {
+        Err(AgreementError::NoHistory { first_block }) => (first_block, header(storage, first_block)?.timestamp + 1),
+        first => (first?, wanted_from),
+    };
+    // The blocks after the edge matter only for readings that have arrived late.
+    let first_late = first_block_from(storage, seen_from.max(edge.time + 1), evaluator.block)?;
+
+    let mut search = NeighborSearch::new(evaluator, edge, edges);
+    let mut read = BTreeSet::new();
+    for blocks in [first..first_late, first_late..evaluator.block + 1] {
+        for it in edges {
+            let filter = readings_of(vec![it.stream]);
+            let mut next = blocks.end.checked_sub(1);
+            while let Some(last) = next.filter(|last| blocks.contains(last) && search.open.contains(it)) {
+                evaluator.deadline.check()?;
+                let (found, rest) = storage.newest_blocks_with_logs(&filter, blocks.start, last, 1)?;
+                next = found.first().map_or(rest, |number| number.checked_sub(1));
+                if let Some(&number) = found.first()
+                    && read.insert(number)
+                {
+                    receipts(storage, number)?.iter().try_for_each(|receipt| search.add(receipt))?;
+                }
+            }
+        }
+    }
+
+    // A pruned block has no reading of a thing that did not exist.
+    if seen_from > wanted_from {
+        let mut state = latest_state(&evaluator.engine.stores);
+        for it in &search.open {
+            if state.first_registered_at(it.stream)?.is_none_or(|time| time < seen_from) {
+                return Err(AgreementError::NoHistory { first_block: first });
+            }
+        }
+    }
+    Ok(search.found)
+}
+
 /// A search for the neighbors of public channels at one edge.
 struct NeighborSearch<'a> {
     edge: Edge,
@@ -161,6 +207,11 @@ fn runs_with(
     }
 }
 
+/// Returns the filter for the readings of some devices.
+fn readings_of(names: Vec<B256>) -> LogFilter {
+    LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics: vec![vec![Observed::SIGNATURE_HASH], names] }
+}
+
 /// Visits the receipts of each block that can have readings of some devices, until `visit` returns `false`.
 fn visit_blocks(
     evaluator: &Evaluator<'_>,
@@ -168,7 +219,7 @@ fn visit_blocks(
     runs: Vec<RangeInclusive<u64>>,
     mut visit: impl FnMut(&[Receipt]) -> bool,
 ) -> Result<()> {
-    let filter = LogFilter { addresses: vec![SEMANTICS_ADDRESS], topics: vec![vec![Observed::SIGNATURE_HASH], names] };
+    let filter = readings_of(names);
     let mut goes_on = true;
     for run in runs {
         let mut visit = |_, receipts: &[Receipt]| {

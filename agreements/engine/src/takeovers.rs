@@ -14,6 +14,7 @@ use crate::{
     evaluator::Evaluator,
     involved::{involving, names_of},
     names::device_id,
+    public,
     record::{Head, terms},
     registry::Registry,
 };
@@ -24,7 +25,7 @@ use pervade_billing::{
 };
 use pervade_contracts::{
     agreements::{Annex, Offer, Phase, SharedStream, THINGS_MAX},
-    private::{DAY_SECONDS, Edge, NEIGHBOR_SECONDS_MAX, Side, reaches_far},
+    private::{DAY_SECONDS, Edge, Side, reaches_far},
 };
 use pervade_history::{HistoryError, private::latest_state};
 use pervade_terms::{parameters::Schema, templates};
@@ -40,7 +41,7 @@ pub(crate) const CODE: &str = "distant-reading";
 const RECENT_SECONDS: u64 = 4 * DAY_SECONDS;
 
 /// A meter that an offer starts to bill.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Meter {
     /// The public thing or the private stream.
     thing: B256,
@@ -117,6 +118,11 @@ fn divides_at_start(offer: &Offer, terms: &Terms) -> bool {
     terms.rules().features.narrow_holds && reaches_far(offer.timing.marginSeconds) && is_metered(offer)
 }
 
+/// Returns the seconds for which an offer's first bill looks back.
+fn reach_of(offer: &Offer) -> u64 {
+    Edge { side: Side::Before, time: 0, margin: offer.timing.marginSeconds }.reach()
+}
+
 /// Returns the entries of an offer on chain, with one for each device of its lists.
 fn shares(engine: &Agreements, offer: &Offer) -> Result<Vec<SharedStream>> {
     let mut all = Vec::new();
@@ -139,32 +145,46 @@ fn problem(
     meters: Meters,
 ) -> Result<Option<String>> {
     let engine = registry.engine;
-    let reach = Edge { side: Side::Before, time: 0, margin: offer.timing.marginSeconds }.reach();
+    let reach = reach_of(offer);
     let days = reach / DAY_SECONDS;
     // The rest of the review needs time too.
     let deadline = Deadline(Instant::now().checked_add(engine.stores.call_time_max / 4));
     let evaluator = Evaluator { deadline, ..Evaluator::new(engine, offer, annex, terms, true)? };
 
-    let cause = match first_distant(&evaluator, registry.has_private_role, meters, reach) {
+    let meter = match first_distant(&evaluator, registry.has_private_role, meters, reach) {
         Ok(None) => return Ok(None),
-        Ok(Some(meter)) => {
-            let name = if meter.device.is_zero() { meter.thing } else { meter.device };
-            let name = device_id(engine, registry.has_private_role, name)?;
-            return Ok(Some(format!(
-                "The meter {name} has no reading from the last {days} days before the start, so a previous agreement \
-                 could bill the same units. Sign once the meter has reported in those days, or set a `margin` that \
-                 reaches back to its last reading."
-            )));
-        }
-        Err(AgreementError::Timeout) => "The search has run out of time",
-        Err(AgreementError::NoHistory { .. }) => "This node has pruned blocks that the search needs",
-        Err(AgreementError::History(HistoryError::PrivateRoleRequired)) => "The search needs the role `private`",
-        Err(error) => return Err(error),
+        Ok(Some(meter)) => meter,
+        Err(error) => return unfinished(error, days).map(Some),
     };
+    let name = if meter.device.is_zero() { meter.thing } else { meter.device };
+    let name = device_id(engine, registry.has_private_role, name)?;
     Ok(Some(format!(
+        "The meter {name} has no reading from the last {days} days before the start, so a previous agreement could \
+         bill the same units. Sign once the meter has reported in those days, or set a `margin` that reaches back to \
+         its last reading."
+    )))
+}
+
+/// Returns the objection for a search that has lacked time, blocks or a role. Any other error fails the review.
+fn unfinished(error: AgreementError, days: u64) -> Result<String> {
+    let cause = match error {
+        AgreementError::Timeout => "The search has run out of time",
+        AgreementError::NoHistory { .. } => "This node has pruned blocks that the search needs",
+        AgreementError::History(HistoryError::PrivateRoleRequired) => "The search needs the role `private`",
+        error => return Err(error),
+    };
+    Ok(format!(
         "The review could not check that each meter has a reading from the last {days} days before the start. Without \
          one, a previous agreement could bill the same units. {cause}."
-    )))
+    ))
+}
+
+/// Fails if a client may not learn when one of some meters has reported.
+fn check_role(has_private_role: bool, meters: &[Meter]) -> Result<()> {
+    if !has_private_role && meters.iter().any(|it| it.channel.is_none()) {
+        return Err(HistoryError::PrivateRoleRequired.into());
+    }
+    Ok(())
 }
 
 /// Returns a meter that does not pass, given the seconds for which a first bill looks back.
@@ -179,9 +199,7 @@ fn first_distant(
         let earliest = start.saturating_sub(reach);
         let latest = start.min(now);
         let meters = older_than(evaluator, meters, earliest)?;
-        if !has_private_role && meters.iter().any(|it| it.channel.is_none()) {
-            return Err(HistoryError::PrivateRoleRequired.into());
-        }
+        check_role(has_private_role, &meters)?;
 
         let (_, distant) = split_by_reading(evaluator, meters, earliest..=latest)?;
         let (reporting, silent) = split_by_reading(evaluator, distant, latest.saturating_sub(RECENT_SECONDS)..=latest)?;
@@ -201,14 +219,19 @@ fn older_than(evaluator: &Evaluator<'_>, meters: Vec<Meter>, time: u64) -> Resul
     let stores = &evaluator.engine.stores;
     let member = stores.private.as_deref().and_then(|service| service.progress().borrow().member);
     let mut state = latest_state(stores);
+    // All devices of a private stream have the same answer.
+    let mut answers = BTreeMap::new();
     let mut older = Vec::new();
     for meter in meters {
-        let is_older = if meter.channel.is_some() {
+        let is_older = if let Some(known) = answers.get(&meter.thing) {
+            *known
+        } else if meter.channel.is_some() {
             state.first_registered_at(meter.thing)?.is_none_or(|registered| registered < time)
         } else {
             let is_own = state.stream(meter.thing)?.is_some_and(|it| Some(it.member) == member);
             is_own && state.batch(meter.thing, 1)?.is_some_and(|it| it.blockTime < time)
         };
+        answers.insert(meter.thing, is_older);
         if is_older {
             evaluator.deadline.check()?;
             older.push(meter);
@@ -224,12 +247,15 @@ fn split_by_reading(
     seconds: RangeInclusive<u64>,
 ) -> Result<(Vec<Meter>, Vec<Meter>)> {
     let Some(length) = seconds.end().checked_sub(*seconds.start()) else { return Ok((Vec::new(), meters)) };
-    // The search reads the margin at once, so this is the shortest one whose reach has all the seconds.
-    let margin = if length <= u64::from(NEIGHBOR_SECONDS_MAX) { length.min(DAY_SECONDS) } else { length };
-    let edge = Edge { side: Side::Before, time: *seconds.end(), margin: u32::try_from(margin).unwrap_or(u32::MAX) };
+    let edge = Edge { side: Side::Before, time: *seconds.end(), margin: u32::try_from(length).unwrap_or(u32::MAX) };
     let edge_of = |it: &Meter| DeviceEdge { stream: it.thing, device: it.device, channel: it.channel, edge };
 
-    let found = evaluator.neighbors(&meters.iter().map(edge_of).collect())?;
+    let (public_edges, private_edges): (Vec<_>, Vec<_>) =
+        meters.iter().map(edge_of).partition(|it| it.channel.is_some());
+    let mut found = evaluator.neighbors(&BTreeSet::from_iter(private_edges))?;
+    if !public_edges.is_empty() {
+        found.extend(public::any_readings(evaluator, edge, &public_edges)?);
+    }
     Ok(meters.into_iter().partition(|it| found.get(&edge_of(it)).is_some_and(|time| seconds.contains(time))))
 }
 
@@ -244,12 +270,14 @@ fn first_billed(evaluator: &Evaluator<'_>, meters: &[Meter], seconds: &RangeIncl
         return Err(AgreementError::NoHistory { first_block });
     }
 
+    // Each fleet, and each thing outside one, has one of its meters here.
     let mut fleets = BTreeMap::new();
-    for thing in BTreeSet::from_iter(meters.iter().map(|it| it.thing)) {
+    for (thing, meter) in BTreeMap::from_iter(meters.iter().map(|it| (it.thing, *it))) {
         deadline.check()?;
-        fleets.insert(thing, names_of(engine, false, thing)?.pop().unwrap_or(thing));
+        fleets.insert(names_of(engine, false, thing)?.pop().unwrap_or(thing), meter);
     }
-    let names = Vec::from_iter(BTreeSet::from_iter(fleets.values().copied()));
+    let meters = BTreeSet::from_iter(meters.iter().copied());
+    let names = Vec::from_iter(fleets.keys().copied());
     let ids = involving(engine, &names, usize::MAX, deadline)?;
     // An earlier state could lack an offer that the search has found.
     let head = Head::new(engine)?;
@@ -264,15 +292,75 @@ fn first_billed(evaluator: &Evaluator<'_>, meters: &[Meter], seconds: &RangeIncl
             continue;
         }
 
-        let shared = BTreeSet::from_iter(shares(engine, offer)?.iter().map(|it| (it.stream, it.device)));
-        let is_shared = |it: &Meter| [it.device, B256::ZERO].iter().any(|tag| shared.contains(&(it.thing, *tag)));
+        if let Some(meter) = named_by(engine, offer, &meters)?.first() {
+            return Ok(Some(*meter));
+        }
         // In a full list of things, a fleet stands for the devices that do not fit.
-        let is_full = offer.things.len() == THINGS_MAX;
-        let has_fleet = |it: &Meter| fleets.get(&it.thing).is_some_and(|fleet| offer.things.contains(fleet));
-        let can_bill = |it: &Meter| is_shared(it) || offer.things.contains(&it.thing) || (is_full && has_fleet(it));
-        if let Some(meter) = meters.iter().copied().find(can_bill) {
-            return Ok(Some(meter));
+        if offer.things.len() == THINGS_MAX
+            && let Some(meter) = offer.things.iter().find_map(|it| fleets.get(it))
+        {
+            return Ok(Some(*meter));
         }
     }
     Ok(None)
+}
+
+/// Returns the meters that an offer on chain lists or shares.
+fn named_by(engine: &Agreements, offer: &Offer, meters: &BTreeSet<Meter>) -> Result<Vec<Meter>> {
+    let mut named = Vec::new();
+    for thing in &offer.things {
+        named.extend(meters_of(meters, *thing, B256::ZERO));
+    }
+    for shared in shares(engine, offer)? {
+        named.extend(meters_of(meters, shared.stream, shared.device));
+    }
+    Ok(named)
+}
+
+/// Returns the meters of one device of a thing, or of the whole thing if `device` is zero.
+fn meters_of(meters: &BTreeSet<Meter>, thing: B256, device: B256) -> impl Iterator<Item = Meter> {
+    let first = Meter { thing, device, channel: None };
+    meters.range(first..).copied().take_while(move |it| it.thing == thing && (device.is_zero() || it.device == device))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn private_meter(stream: u8, device: u8) -> Meter {
+        Meter { thing: B256::repeat_byte(stream), device: B256::repeat_byte(device), channel: None }
+    }
+
+    fn public_meter(thing: u8) -> Meter {
+        let channel = Channel { subject: B256::ZERO, property: B256::ZERO };
+        Meter { channel: Some(channel), ..private_meter(thing, 0) }
+    }
+
+    #[test]
+    fn a_search_without_time_or_blocks_objects_and_any_other_error_fails_the_review() {
+        assert!(unfinished(AgreementError::Timeout, 92).unwrap().ends_with("has run out of time."));
+        assert!(unfinished(AgreementError::NoHistory { first_block: 2 }, 92).unwrap().contains("has pruned blocks"));
+        assert!(matches!(unfinished(AgreementError::Unknown { id: 1 }, 92), Err(AgreementError::Unknown { id: 1 })));
+    }
+
+    #[test]
+    fn a_search_without_the_role_objects_only_if_a_meter_is_private() {
+        let meters = [public_meter(1), private_meter(2, 1)];
+        let error = check_role(false, &meters).unwrap_err();
+        assert!(unfinished(error, 92).unwrap().ends_with("needs the role `private`."));
+        assert!(check_role(true, &meters).is_ok());
+        assert!(check_role(false, &meters[..1]).is_ok());
+    }
+
+    #[test]
+    fn a_name_selects_its_own_device_or_all_devices_of_its_thing() {
+        let all = [public_meter(1), private_meter(2, 1), private_meter(2, 3), private_meter(3, 1)];
+        let meters = BTreeSet::from(all);
+        let selected =
+            |thing, device| Vec::from_iter(meters_of(&meters, B256::repeat_byte(thing), B256::repeat_byte(device)));
+        assert_eq!(selected(1, 0), [all[0]]);
+        assert_eq!(selected(2, 0), [all[1], all[2]]);
+        assert_eq!(selected(2, 1), [all[1]]);
+        assert!(selected(2, 2).is_empty());
+    }
 }
