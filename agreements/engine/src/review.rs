@@ -238,7 +238,7 @@ pub(crate) fn examine(
     add_own_findings(engine, proposal, &mut review, overrides)?;
     let agreed = replaced.map_or(0, |it| it.annex.items.len());
     if (is_party || engine.owners(offer)?.contains(&account))
-        && let Some(message) = takeovers::problem_of_items(registry, offer, annex, terms, agreed)?
+        && let Some(message) = takeovers::problem_of_items(registry, offer, annex, terms, agreed, &search.successors)?
     {
         add_finding(&mut review, takeovers::CODE, message, overrides);
     }
@@ -364,13 +364,16 @@ struct Search<'a> {
     /// The agreements that are already examined, and the offer's own.
     seen: BTreeSet<u64>,
     found: Vec<Concurrent>,
+    /// The agreements that can bill the same meters next, whoever their parties are.
+    successors: takeovers::Successors,
     /// The size of the items of all that are found.
     bytes: usize,
 }
 
 impl<'a> Search<'a> {
     fn new(registry: &'a Registry<'a>, offer: &'a Offer, own: Option<&Agreement>) -> Self {
-        Self { registry, offer, seen: own.map(|it| it.id).into_iter().collect(), found: Vec::new(), bytes: 0 }
+        let seen = own.map(|it| it.id).into_iter().collect();
+        Self { registry, offer, seen, found: Vec::new(), successors: takeovers::Successors::new(), bytes: 0 }
     }
 
     /// Finds the agreements of the customer. Returns false if some may be missing.
@@ -418,6 +421,9 @@ impl<'a> Search<'a> {
                 Err(AgreementError::Unknown { .. }) => continue,
                 other => other?,
             };
+            if takeovers::is_successor(offer, &other) {
+                self.successors.insert(id, other.offer.clone());
+            }
             // Any stranger can make the supplier an offer for the same meter, which means nothing until it is accepted.
             let is_suppliers = other.offer.supplier == offer.supplier && other.state.supplierPeriods > 0;
             let is_related = other.offer.customer == offer.customer || is_suppliers;

@@ -7,7 +7,9 @@
 //! - It has no earlier reading either. A public one counts only with the mapping, trust level and key of its source.
 //! - It still reports, the start is far ahead, and no agreement on chain can bill it until then.
 //!
-//! Only the node of its owner's member has all readings of a private meter, so no other node judges one.
+//! The previous tenant can also sign last. That review then objects if the next agreement's first bill may lack the reading.
+//!
+//! Only the node of its owner's member has all readings of a private meter, so no other node judges them.
 use crate::{
     Agreement, Agreements,
     error::{AgreementError, Deadline, Result},
@@ -24,6 +26,7 @@ use pervade_billing::{
     sources::{Channel, DeviceEdge},
 };
 use pervade_contracts::{
+    Rules,
     agreements::{Annex, Offer, Phase, SharedStream, THINGS_MAX},
     private::{DAY_SECONDS, Edge, Side, reaches_far},
 };
@@ -32,6 +35,7 @@ use pervade_terms::{parameters::Schema, templates};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
+    sync::Arc,
     time::Instant,
 };
 
@@ -54,6 +58,19 @@ struct Meter {
 /// Meters by the Unix second from which they are billed.
 type Meters = BTreeMap<u64, Vec<Meter>>;
 
+/// The offers of the agreements for which [`is_successor`] holds, by their IDs.
+pub(crate) type Successors = BTreeMap<u64, Arc<Offer>>;
+
+/// Returns whether a signed agreement starts after an offer, and its first bill looks back into the offer's time.
+pub(crate) fn is_successor(offer: &Offer, other: &Agreement) -> bool {
+    let next: &Offer = &other.offer;
+    let start = next.boundary(0);
+    other.state.phase == Phase::Active
+        && offer.boundary(0) < start
+        && start.saturating_sub(reach_of(next)) <= offer.end()
+        && divides_at_start(next, other.rules)
+}
+
 /// Returns the objection to the items of an offer. The first `agreed` are in force already.
 pub(crate) fn problem_of_items(
     registry: &Registry<'_>,
@@ -61,8 +78,10 @@ pub(crate) fn problem_of_items(
     annex: &Annex,
     terms: &Terms,
     agreed: usize,
+    successors: &Successors,
 ) -> Result<Option<String>> {
-    let Some(build) = templates::by_code_hash(offer.termsHash).filter(|_| divides_at_start(offer, terms)) else {
+    let Some(build) = templates::by_code_hash(offer.termsHash).filter(|_| divides_at_start(offer, terms.rules()))
+    else {
         return Ok(None);
     };
     let schema = Schema::of_template(build)?;
@@ -79,7 +98,7 @@ pub(crate) fn problem_of_items(
             meters.entry(offer.boundary(0).max(item.from)).or_default().push(meter);
         }
     }
-    problem(registry, offer, annex, terms, meters)
+    problem(registry, offer, annex, terms, meters, successors)
 }
 
 /// Returns the objection to the private devices that an offer newly shares, for an owner that does not get the items.
@@ -93,7 +112,7 @@ pub(crate) fn problem_of_shares(
         return Ok(None);
     }
     let terms = terms(engine, agreement)?;
-    if !divides_at_start(offer, &terms) {
+    if !divides_at_start(offer, terms.rules()) {
         return Ok(None);
     }
 
@@ -106,7 +125,7 @@ pub(crate) fn problem_of_shares(
         let meter = Meter { thing: shared.stream, device: shared.device, channel: None };
         meters.entry(offer.boundary(0).max(shared.from)).or_default().push(meter);
     }
-    problem(registry, offer, &Annex::default(), &terms, meters)
+    problem(registry, offer, &Annex::default(), &terms, meters, &Successors::new())
 }
 
 fn is_metered(offer: &Offer) -> bool {
@@ -114,8 +133,8 @@ fn is_metered(offer: &Offer) -> bool {
 }
 
 /// Returns whether an offer's first bill divides a counter's increase since a reading beyond the margin.
-fn divides_at_start(offer: &Offer, terms: &Terms) -> bool {
-    terms.rules().features.narrow_holds && reaches_far(offer.timing.marginSeconds) && is_metered(offer)
+fn divides_at_start(offer: &Offer, rules: &Rules) -> bool {
+    rules.features.narrow_holds && reaches_far(offer.timing.marginSeconds) && is_metered(offer)
 }
 
 /// Returns the seconds for which an offer's first bill looks back.
@@ -143,6 +162,7 @@ fn problem(
     annex: &Annex,
     terms: &Terms,
     meters: Meters,
+    successors: &Successors,
 ) -> Result<Option<String>> {
     let engine = registry.engine;
     let reach = reach_of(offer);
@@ -151,18 +171,40 @@ fn problem(
     let deadline = Deadline(Instant::now().checked_add(engine.stores.call_time_max / 4));
     let evaluator = Evaluator { deadline, ..Evaluator::new(engine, offer, annex, terms, true)? };
 
-    let meter = match first_distant(&evaluator, registry.has_private_role, meters, reach) {
-        Ok(None) => return Ok(None),
-        Ok(Some(meter)) => meter,
-        Err(error) => return unfinished(error, days).map(Some),
+    let name_of = |meter: Meter| {
+        device_id(engine, registry.has_private_role, if meter.device.is_zero() { meter.thing } else { meter.device })
     };
-    let name = if meter.device.is_zero() { meter.thing } else { meter.device };
-    let name = device_id(engine, registry.has_private_role, name)?;
-    Ok(Some(format!(
-        "The meter {name} has no reading from the last {days} days before the start, so a previous agreement could \
-         bill the same units. Sign once the meter has reported in those days, or set a `margin` that reaches back to \
-         its last reading."
-    )))
+
+    let all = BTreeSet::from_iter(meters.values().flatten().copied());
+    match first_distant(&evaluator, registry.has_private_role, meters, reach) {
+        Ok(None) => {}
+        Ok(Some(meter)) => {
+            let name = name_of(meter)?;
+            return Ok(Some(format!(
+                "The meter {name} has no reading from the last {days} days before the start, so a previous agreement \
+                 could bill the same units. Sign once the meter has reported in those days, or set a `margin` that \
+                 reaches back to its last reading."
+            )));
+        }
+        Err(error) => return unfinished(error, days).map(Some),
+    }
+
+    for (id, next) in successors {
+        let days = reach_of(next) / DAY_SECONDS;
+        match first_distant_for_successor(&evaluator, registry.has_private_role, &all, next) {
+            Ok(None) => {}
+            Ok(Some(meter)) => {
+                let name = name_of(meter)?;
+                return Ok(Some(format!(
+                    "Agreement {id} bills the meter {name} next, and has no reading from the last {days} days before \
+                     its start, so both could bill the same units. Sign once the meter has reported in those days, or \
+                     replace agreement {id} with one whose `margin` reaches back to the meter's last reading."
+                )));
+            }
+            Err(error) => return unfinished(error, days).map(Some),
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the objection for a search that has lacked time, blocks or a role. Any other error fails the review.
@@ -212,6 +254,31 @@ fn first_distant(
         }
     }
     Ok(None)
+}
+
+/// Returns one of some meters whose last reading may be beyond the reach of the first bill of `next`.
+fn first_distant_for_successor(
+    evaluator: &Evaluator<'_>,
+    has_private_role: bool,
+    meters: &BTreeSet<Meter>,
+    next: &Offer,
+) -> Result<Option<Meter>> {
+    evaluator.deadline.check()?;
+    let now = evaluator.engine.storage().head().header().timestamp;
+    let start = next.boundary(0);
+    let earliest = start.saturating_sub(reach_of(next));
+    let latest = start.min(now);
+    let meters = named_by(evaluator.engine, next, meters)?;
+    // Any meter can still fall silent before the reach begins.
+    if now < earliest || meters.is_empty() {
+        return Ok(meters.first().copied());
+    }
+
+    let meters = older_than(evaluator, meters, earliest)?;
+    check_role(has_private_role, &meters)?;
+    let (_, distant) = split_by_reading(evaluator, meters, earliest..=latest)?;
+    let (fallen_silent, _) = split_by_reading(evaluator, distant, 0..=latest)?;
+    Ok(fallen_silent.first().copied())
 }
 
 /// Returns the meters that this node judges, and that can have a reading before a Unix second.
