@@ -287,7 +287,7 @@ fn older_than(evaluator: &Evaluator<'_>, meters: Vec<Meter>, time: u64) -> Resul
     let member = stores.private.as_deref().and_then(|service| service.progress().borrow().member);
     let mut state = latest_state(stores);
     // All devices of a private stream have the same answer.
-    let mut answers = BTreeMap::new();
+    let mut answers = BTreeMap::<B256, bool>::new();
     let mut older = Vec::new();
     for meter in meters {
         let is_older = if let Some(known) = answers.get(&meter.thing) {
