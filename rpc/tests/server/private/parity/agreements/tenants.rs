@@ -216,6 +216,42 @@ async fn an_old_meter_that_has_never_reported_has_no_distant_reading() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_review_objects_if_the_previous_tenant_signs_after_a_distant_successor() {
+    let mut homes = Homes::new(PUBLIC, |_| ()).await;
+    homes.report([(1, 0, 0)]).await;
+    let mut old = homes.offer("2100-01-01T06:00:00Z", [1]);
+    old["period"] = json!("100d");
+    assert!(!objects(&homes, &old).await, "no agreement follows");
+
+    // The move is in hour 2,406, so the first bill's 92 days reach back to hour 198.
+    homes.market.agree_to_file(homes.offer("2100-04-11T06:00:00Z", [1])).await;
+    assert!(objects(&homes, &old).await);
+    homes.market.wait_until(199 * 60);
+    assert!(objects(&homes, &old).await, "the meter is silent");
+    homes.report([(1, 199, 2)]).await;
+    assert!(!objects(&homes, &old).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_the_review_objects_if_pruned_blocks_can_have_a_meters_last_reading() {
+    let mut homes = Homes::new(PUBLIC, |_| ()).await;
+    let offer = homes.offer("2100-04-11T06:00:00Z", [1]);
+    homes.market.wait_until(2_300 * 60);
+    homes.report([(1, 2_300, 0)]).await;
+    homes.market.wait_until(2_400 * 60);
+    // A node keeps at least the blocks that `BLOCKHASH` can reach.
+    (0..256).for_each(|_| homes.market.fixture.wait(1));
+    assert!(!objects(&homes, &offer).await, "the node still has the reading");
+
+    let storage = homes.market.fixture.node.storage.clone();
+    storage.prune_history(1).unwrap();
+    storage.prune_blocks(256).unwrap();
+    assert!(objects(&homes, &offer).await);
+    homes.report([(1, 2_400, 2)]).await;
+    assert!(!objects(&homes, &offer).await, "a retained reading is enough");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_offer_can_name_an_arbiter_whose_admission_has_yet_to_take_effect() {
     let homes = Homes::new(PUBLIC, |_| ()).await;
     let fixture = &homes.market.fixture;
