@@ -18,7 +18,7 @@ fn page(selection: &Selection<'_>, Rows { rows, omitted, now }: Rows<'_>) -> Res
     let filter = selection.filter;
     let mut found = Vec::new();
     let mut totals = Totals::default();
-    for row in rows.naming(selection.accounts()) {
+    for row in rows.naming(&selection.accounts(), &selection.things()) {
         let view = row.view(selection.has_private_role);
         if selection.admits(row, view, now)
             && (view.is_held || !filter.is_held)

@@ -32,7 +32,7 @@ fn page(engine: &Agreements, selection: &Selection<'_>, Rows { rows, omitted, no
     let filter = selection.filter;
     let mut found = Vec::new();
     let mut totals = Totals::default();
-    for row in rows.naming(selection.accounts()) {
+    for row in rows.naming(&selection.accounts(), &selection.things()) {
         let view = row.view(selection.has_private_role);
         if view.bills.is_empty() || !selection.admits(row, view, now) {
             continue;

@@ -292,6 +292,8 @@ struct BoundedRows {
     ranks: BTreeSet<(row::Rank, u64)>,
     /// The IDs of the rows that name each account.
     by_account: BTreeSet<(Address, u64)>,
+    /// The IDs of the rows that list each thing, fleet or stream.
+    by_thing: BTreeSet<(B256, u64)>,
     bytes: usize,
 }
 
@@ -301,6 +303,7 @@ impl BoundedRows {
         self.bytes += row.bytes();
         self.ranks.insert((row.rank, row.id));
         self.by_account.extend(row.named_accounts().map(|account| (account, row.id)));
+        self.by_thing.extend(row.things.iter().map(|thing| (*thing, row.id)));
         self.all.insert(row.id, row);
         while self.bytes > bytes_max
             && let Some((_, id)) = self.ranks.first().copied()
@@ -316,16 +319,29 @@ impl BoundedRows {
             for account in row.named_accounts() {
                 self.by_account.remove(&(account, id));
             }
+            for thing in &row.things {
+                self.by_thing.remove(&(*thing, id));
+            }
         }
     }
 
-    /// Returns the rows that name one of two accounts, or else all, by ascending ID.
-    fn naming(&self, accounts: Option<[Address; 2]>) -> Vec<&Row> {
-        let Some(accounts) = accounts else { return self.all.values().map(Arc::as_ref).collect() };
-        let listed = accounts.into_iter().flat_map(|account| self.by_account.range((account, 0)..=(account, u64::MAX)));
-        let ids = BTreeSet::from_iter(listed.map(|(_, id)| id));
-        ids.into_iter().filter_map(|id| self.all.get(id)).map(Arc::as_ref).collect()
+    /// Returns the rows that name one of `accounts` and list one of `things`, by ascending ID. An empty list admits all.
+    fn naming(&self, accounts: &[Address], things: &[B256]) -> Vec<&Row> {
+        let ids = match (things, accounts) {
+            ([], []) => return self.all.values().map(Arc::as_ref).collect(),
+            ([], _) => ids_under(&self.by_account, accounts),
+            // An account can have all agreements, so the things lead.
+            _ => ids_under(&self.by_thing, things),
+        };
+        let is_named =
+            |id: &u64| accounts.is_empty() || accounts.iter().any(|it| self.by_account.contains(&(*it, *id)));
+        ids.into_iter().filter(is_named).filter_map(|id| self.all.get(&id)).map(Arc::as_ref).collect()
     }
+}
+
+/// Returns the IDs that an index has under any of some keys.
+fn ids_under<K: Copy + Ord>(index: &BTreeSet<(K, u64)>, keys: &[K]) -> BTreeSet<u64> {
+    keys.iter().flat_map(|key| index.range((*key, 0)..=(*key, u64::MAX))).map(|(_, id)| *id).collect()
 }
 
 #[cfg(test)]
@@ -357,11 +373,30 @@ mod tests {
             row.accounts = accounts;
             rows.insert(Arc::new(row), usize::MAX);
         }
-        let ids = |accounts| Vec::from_iter(rows.naming(accounts).iter().map(|row| row.id));
-        assert_eq!(ids(Some([second, first])), [1, 2]);
-        assert_eq!(ids(None), [1, 2, 3]);
+        let ids = |accounts: &[Address]| Vec::from_iter(rows.naming(accounts, &[]).iter().map(|row| row.id));
+        assert_eq!(ids(&[second, first]), [1, 2]);
+        assert_eq!(ids(&[]), [1, 2, 3]);
 
         (1..=3).for_each(|id| rows.remove(id));
         assert!(rows.by_account.is_empty());
+    }
+
+    #[test]
+    fn a_list_for_a_device_reads_only_the_rows_of_the_device_and_its_fleet() {
+        let [device, fleet, other] = [1, 2, 3].map(B256::repeat_byte);
+        let mut rows = BoundedRows::default();
+        for (things, id) in [vec![device, fleet], vec![other], vec![fleet]].into_iter().zip(1_u8..) {
+            let mut row = Row::blank(id.into(), Rank::Open);
+            row.things = things;
+            row.accounts = vec![Address::repeat_byte(id)];
+            rows.insert(Arc::new(row), usize::MAX);
+        }
+        let ids =
+            |accounts: &[Address]| Vec::from_iter(rows.naming(accounts, &[device, fleet]).iter().map(|row| row.id));
+        assert_eq!(ids(&[]), [1, 3]);
+        assert_eq!(ids(&[2, 3].map(Address::repeat_byte)), [3]);
+
+        (1..=3).for_each(|id| rows.remove(id));
+        assert!(rows.by_thing.is_empty());
     }
 }

@@ -248,7 +248,8 @@ impl Row {
         // A name has at most 31 bytes.
         let payees = self.payees.len() * (size_of::<NamedAccount>() + 32);
         let views = self.public.bytes() + self.private.as_deref().map_or(0, |view| size_of::<View>() + view.bytes());
-        size_of::<Self>() + ROW_OVERHEAD_BYTES + lists + payees + views
+        let index = self.things.len() * size_of::<(B256, u64)>();
+        size_of::<Self>() + ROW_OVERHEAD_BYTES + lists + index + payees + views
     }
 
     #[cfg(test)]

@@ -122,9 +122,14 @@ impl<'a> Selection<'a> {
         })
     }
 
-    /// Returns the filter's account and its company, one of which every admitted row names.
-    pub(super) fn accounts(&self) -> Option<[Address; 2]> {
-        self.member.as_ref().map(|member| [member.signer.account, member.signer.party])
+    /// Returns the filter's account, if any, and its company. Every admitted row names one of them.
+    pub(super) fn accounts(&self) -> Vec<Address> {
+        self.member.iter().flat_map(|member| [member.signer.account, member.signer.party]).collect()
+    }
+
+    /// Returns the filter's device, if any, and its fleet or stream. Every admitted row lists one of them.
+    pub(super) fn things(&self) -> Vec<B256> {
+        self.filter.device.into_iter().chain(self.names.iter().copied()).collect()
     }
 
     /// Returns whether an agreement meets the conditions other than the search, the payment and the held amount.
