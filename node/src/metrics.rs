@@ -145,7 +145,7 @@ fn describe() {
     crate::sinks::describe_metrics();
     pervade_private_sync::describe_metrics();
     pervade_agreement_agent::describe_metrics();
-    describe_counter!("pervade_corrupt_reads_total", "Reads that failed a checksum, by store");
+    describe_counter!("pervade_corrupt_reads_total", "Reads that failed a checksum or found a record lost, by store");
     describe_gauge!("pervade_uptime_seconds", "Time since this node started");
     describe_gauge!("pervade_disk_free_bytes", "Available space on the file system of the data directory");
     describe_gauge!("pervade_disk_size_bytes", "Total size of the file system of the data directory");
