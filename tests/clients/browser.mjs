@@ -16,8 +16,9 @@ import { World } from './world.mjs';
 const { PERVADE_URL: url, PERVADE_BIN: binary } = process.env;
 // Calls have a low priority, so an unoptimized node on a busy machine can exceed the default limit.
 process.env.PERVADE_RPC_EVMTIMEOUT = '60s';
-// The time limits for rendering the first view and for displaying a new block.
+// The most CPU time for rendering the first view.
 const FIRST_VIEW_MS_MAX = 1_000;
+// The page must notice a new block with timers that are shorter than this.
 const NEW_BLOCK_MS_MAX = 1_000;
 // The timeout of a step that checks both color schemes.
 const AUDIT_MS_MAX = 120_000;
@@ -41,15 +42,21 @@ await step('renders the first view in less than a second', async () => {
   await page.context().close();
 });
 
-await step('displays new blocks within a second', async () => {
-  const page = await open(url);
+await step('displays new blocks without waiting for a second', async () => {
+  const page = await open('about:blank');
+  // Longer timers never fire, so the result does not depend on the machine's speed.
+  await page.addInitScript((msMax) => {
+    for (const name of ['setTimeout', 'setInterval']) {
+      const start = globalThis[name];
+      globalThis[name] = (callback, ms, ...rest) => (ms >= msMax ? 0 : start(callback, ms, ...rest));
+    }
+  }, NEW_BLOCK_MS_MAX);
+  await page.goto(url);
   const shown = async () => Number((await page.locator('.figures dd').first().innerText()).replace(/\D/g, ''));
   await until('a number', shown);
   const number = Number(await call('eth_blockNumber')) + 1;
   await until('a block', async () => Number(await call('eth_blockNumber')) >= number);
-  const started = Date.now();
   await until('the block on the page', async () => (await shown()) >= number);
-  assert.ok(Date.now() - started < NEW_BLOCK_MS_MAX, `${Date.now() - started} ms`);
   await done(page);
 });
 

@@ -7,30 +7,25 @@ import { MNEMONIC, assert, endpoints, finish, step } from './report.mjs';
 const { http } = endpoints();
 const friend = '0x00000000000000000000000000000000000de4a7';
 const CREATE2_DEPLOYER = '0x4e59b44847b379578588920cA78FbF26c0B4956C';
-/// Blocks are produced within milliseconds, but both libraries poll every four seconds by default.
-const WAIT_MS_MAX = 1000;
-
-async function quickly(work) {
-  const started = performance.now();
-  const result = await work();
-  const elapsed = performance.now() - started;
-  assert.ok(elapsed < WAIT_MS_MAX, `took ${Math.round(elapsed)} ms`);
-  return result;
-}
+/// Both libraries poll every four seconds by default, and a receipt must not wait for that. With this interval, a step
+/// that needs a poll times out.
+const NO_POLLING = { pollingInterval: 3_600_000 };
 
 const provider = new JsonRpcProvider(http);
 const wallet = HDNodeWallet.fromMnemonic(Mnemonic.fromPhrase(MNEMONIC), "m/44'/60'/0'/0/5").connect(provider);
 
-await step('ethers gets a receipt within a second', async () => {
-  const sent = await wallet.sendTransaction({ to: friend, value: 1n });
-  assert.equal((await quickly(() => sent.wait())).status, 1);
+await step('ethers gets a receipt without polling', async () => {
+  const patient = new JsonRpcProvider(http, undefined, NO_POLLING);
+  const sent = await wallet.connect(patient).sendTransaction({ to: friend, value: 1n });
+  assert.equal((await sent.wait()).status, 1);
+  patient.destroy();
 });
 
-await step('viem gets a receipt within a second', async () => {
+await step('viem gets a receipt without polling', async () => {
   const account = mnemonicToAccount(MNEMONIC, { addressIndex: 6 });
   const hash = await createWalletClient({ account, transport: transport(http) }).sendTransaction({ to: friend, value: 1n, chain: null });
-  const client = createPublicClient({ transport: transport(http) });
-  assert.equal((await quickly(() => client.waitForTransactionReceipt({ hash }))).status, 'success');
+  const client = createPublicClient({ transport: transport(http), ...NO_POLLING });
+  assert.equal((await client.waitForTransactionReceipt({ hash })).status, 'success');
 });
 
 await step('a development node signs for its accounts', async () => {
