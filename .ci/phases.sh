@@ -13,6 +13,13 @@
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${PERVADE_TARGET_DIR:-$HOME/.cache/pervade/target}}
 export PERVADE_CLIENTS_VENV=${PERVADE_CLIENTS_VENV:-$HOME/.cache/pervade/clients-venv}
 export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} CARGO_TERM_COLOR=never
+# Cargo compiles RocksDB again whenever the path in CXX changes. This path follows the script's content, not the clone.
+if [ -z "${CXX:-}" ]; then
+  CXX=$(realpath --canonicalize-missing "$CARGO_TARGET_DIR")/cxx-$(sha256sum scripts/rocksdb-unity-cxx | head -c 12)
+  install -D --compare scripts/rocksdb-unity-cxx "$CXX"
+  export CXX
+fi
+export PERVADE_SOLC_CACHE=${PERVADE_SOLC_CACHE:-$HOME/.cache/pervade/solc}
 # Lint during the build. A separate `cargo clippy` would process all dependencies a second time.
 RUSTC_WORKSPACE_WRAPPER=$(rustc --print sysroot)/bin/clippy-driver
 export RUSTC_WORKSPACE_WRAPPER CLIPPY_ARGS=-Dwarnings
