@@ -182,10 +182,10 @@ fuzz-costs: deps ## Search for inputs that cost a node more than their gas: make
 	$(RELEASE_BIN)/costs $(COSTS) climb $$(($(FUZZ_SECONDS) / 10))
 	$(RELEASE_BIN)/costs $(COSTS) report
 
-clients: build ## Test third-party clients: ethers, viem, web3.py, Foundry and Safe, and the SDKs
+clients: build ## Test third-party clients: ethers, viem, web3.py, cast and Safe, and the SDKs
 	tests/clients/run.sh $(DEBUG_BIN)/pervade
 
-clients-more: build ## Test the larger clients (Hardhat, node-wot, wotpy, Ape, Ponder) and compare 1,000 traces with anvil
+clients-more: build ## Test the larger clients (forge, Hardhat, node-wot, wotpy, Ape, Ponder) and compare 1,000 traces with anvil
 	tests/clients/more.sh $(DEBUG_BIN)/pervade
 
 # A directory in which to save a screenshot of each view.

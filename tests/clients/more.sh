@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Tests clients with large installations against a fresh development node, in the same way as run.sh.
+# Tests clients with large installations or long compilations against a fresh development node, in the same way as run.sh.
 #
-#     more.sh PERVADE_BINARY [NAME...]    runs hardhat, wot, ape, vyper, ponder or traces (1,000 blocks compared with
-#                                         anvil); default: all
+#     more.sh PERVADE_BINARY [NAME...]    runs forge, hardhat, wot, ape, vyper, ponder or traces (1,000 blocks compared
+#                                         with anvil); default: all
 #     more.sh --install                   only installs these clients and those of run.sh
 #
 # The installation takes about 1 GB and uses lock files. Set OTTERSCAN to the directory with Otterscan's files to test
@@ -37,6 +37,14 @@ setup "$1"
 # This test runs first, because it needs an empty chain.
 ! wanted traces || CLIENT_S_MAX=1800 client traces node traces.mjs "$http" "$ws" "$(../install-anvil.sh)" "${TRACED_BLOCKS:-1000}"
 [ -z "${OTTERSCAN:-}" ] || client otterscan node otterscan.mjs "$http" "$ws" "$OTTERSCAN"
+if wanted forge; then
+  # Foundry replays the blocks of this client.
+  block_number() { node_modules/@foundry-rs/cast-*/bin/cast block-number --rpc-url "$http"; }
+  before_contracts=$(block_number)
+  client contracts node contracts.mjs "$http" "$ws"
+  client forge ./forge.sh "$http" "$before_contracts" "$(block_number)"
+  client terms ./terms.sh
+fi
 ! wanted hardhat || client hardhat ./hardhat.sh "$http" "$1"
 # This test starts its own node, because the gateway must be allowed to reach the things.
 ! wanted wot || client wot ./wot.sh "$1"

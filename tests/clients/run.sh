@@ -64,11 +64,7 @@ c=$!
 client ethers node ethers.mjs "$http" "$ws"
 client viem node viem.mjs "$http" "$ws"
 client defaults node defaults.mjs "$http" "$ws"
-# Foundry replays the blocks of this client.
-block_number() { node_modules/@foundry-rs/cast-*/bin/cast block-number --rpc-url "$http"; }
-before_contracts=$(block_number)
 client contracts node contracts.mjs "$http" "$ws"
-after_contracts=$(block_number)
 client system node system.mjs "$http" "$ws"
 client offers node offers.mjs "$http" "$ws" "$venv/bin/python"
 client web3.js node web3js.mjs "$http" "$ws"
@@ -81,8 +77,6 @@ client pervade-client.py "$venv/bin/python" python_package.py "$http"
 [ "$1" = --url ] || client light ./light.sh "$1" "$venv/bin/python"
 client cast ./cast.sh "$http" "$ws"
 client curl ./curl.sh "$http" "$venv/bin/python"
-client forge ./forge.sh "$http" "$before_contracts" "$after_contracts"
-client terms ./terms.sh
 wait "$c"
 client c ../../sdk/c/check.sh "$http"
 summarize
