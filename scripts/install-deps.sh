@@ -118,6 +118,9 @@ try_all() {
   need nft nftables nftables nftables starts /usr/sbin/nft --version
   # The browser for the explorer tests.
   need Chromium chromium chromium chromium starts chromium --version
+  if grep -qsx ID=debian /etc/os-release; then
+    need "Chromium's headless shell" chromium-headless-shell '' '' starts chromium-headless-shell --version
+  fi
   # The servers for the gateway's protocol tests.
   need nginx nginx-light nginx nginx starts /usr/sbin/nginx -v
   need lighttpd lighttpd lighttpd lighttpd starts /usr/sbin/lighttpd -v

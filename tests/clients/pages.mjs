@@ -1,7 +1,7 @@
 // Opens and checks pages of the explorer in Chromium.
 // PICTURES is an optional directory for screenshots. BUNDLE is an optional directory with a build of the explorer, which
 // then replaces the one in the node.
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { JsonRpcProvider, TypedDataEncoder } from 'ethers';
@@ -11,7 +11,10 @@ import { UNTIL_MS_MAX, assert, step as runStep, until } from './report.mjs';
 const { PICTURES: screenshotDirectory, BUNDLE: bundle } = process.env;
 const PAGE_TEXT_LENGTH_MAX = 4_000;
 
-export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox'] });
+// The headless shell opens no window for each context, which saves CPU time. Not every distribution has it.
+const executablePath = process.env.CHROMIUM ?? ['/usr/bin/chromium-headless-shell', '/usr/bin/chromium'].find(existsSync);
+
+export const browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] });
 
 export const SIZES = {
   desktop: { viewport: { width: 1280, height: 900 } },
