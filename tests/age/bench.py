@@ -43,6 +43,9 @@ def measure(chain):
                 results[name] = fastest(lambda name=name, values=values: chain.rpc(name, *values))
             except (LookupError, RpcError) as error:
                 results[name] = str(error)
+    supplier, _, newcomer = chain.accounts[3:6]
+    request = {"account": supplier, "offer": chain.offer(supplier, newcomer, chain.unbilled)}
+    results["a draft on the other agreements' fleet"] = fastest(lambda: chain.risks("pervade_draftAgreement", request))
     for line in COMMANDS:
         try:
             results[line] = fastest(

@@ -2,7 +2,7 @@
 
 import re
 
-from chain import METER, THINGS, THINGS_ADDRESS, rfc3339
+from chain import METER, THINGS_ADDRESS, encode, rfc3339
 
 # The methods that are not timed, with the reason.
 UNTIMED = {
@@ -41,7 +41,7 @@ def by_method(chain):
     source = {"source": chain.meter}
     bill = {"agreement": 1, "period": 0}
     offer = chain.offer(owner, customer, METER)
-    call = {"from": owner, "to": THINGS_ADDRESS, "data": THINGS.encode_abi("triggerOf", [1])}
+    call = {"from": owner, "to": THINGS_ADDRESS, "data": encode("triggerOf", 1)}
     grant = {"thing": chain.meter, "consumer": chain.contract, "operations": ["read", "watch"]}
     gateway = {"type": "gateway", "account": customer, "serves": True}
     return {

@@ -6,14 +6,19 @@ import time
 from dataclasses import dataclass
 from datetime import datetime, timezone
 
-from eth_utils import keccak
+import eth_abi
+from eth_utils import function_abi_to_4byte_selector, get_abi_input_types, keccak
+from hexbytes import HexBytes
 from network import Connection, chunks, encode_calls, progress
 from testkit import ROOT, Process, free_port, until
 from web3 import Web3
 
 THINGS_ADDRESS = "0x0000000000000000000000000000000000007101"
 INTERFACES = json.loads((ROOT / "sdk/python/pervade_client/interfaces.json").read_text())
-THINGS = Web3().eth.contract(abi=INTERFACES["IThings"])
+# Of two functions with one name, this has that of IThings.
+FUNCTIONS = {
+    it["name"]: it for name in ["IAgreements", "IThings"] for it in INTERFACES[name] if it["type"] == "function"
+}
 PROPERTY = "http://qudt.org/vocab/quantitykind/ActiveEnergy"
 MAPPING = {
     "model": "urn:pervade:model:smart-meter:1",
@@ -44,6 +49,12 @@ class Size:
 
     def times(self, factor):
         return Size(**{name: max(1, round(count * factor)) for name, count in vars(self).items()})
+
+
+def encode(function, *arguments):
+    """Returns the data of a call. With web3's contracts, encoding would take longer than the node's work."""
+    abi = FUNCTIONS[function]
+    return "0x" + (function_abi_to_4byte_selector(abi) + eth_abi.encode(get_abi_input_types(abi), arguments)).hex()
 
 
 def rfc3339(seconds):
@@ -98,11 +109,11 @@ class Chain:
         return receipt
 
     def things(self, sender, function, *arguments, to=THINGS_ADDRESS, value="0x0"):
-        return self.send(sender, to, THINGS.encode_abi(function, arguments), value)
+        return self.send(sender, to, encode(function, *arguments), value)
 
     def accept_messages(self, owner, thing):
-        self.things(owner, "assignGateways", thing, [owner])
-        self.things(owner, "setMinTrustLevel", thing, TRUST_GATEWAY)
+        self.things(owner, "assignGateways", HexBytes(thing), [owner])
+        self.things(owner, "setMinTrustLevel", HexBytes(thing), TRUST_GATEWAY)
 
     def register(self, owner, thing_id):
         return self.things(owner, "register", thing_id, NO_KEY, b"", description(thing_id), b"")["logs"][0]["topics"][1]
@@ -110,7 +121,8 @@ class Chain:
     def publish(self, owner, things):
         rows = [[self.start + 3600 * hour, 1000 * hour] for hour in range(MESSAGE_READINGS)]
         payload = json.dumps({"rows": rows}).encode()
-        messages = [(thing, 0, int(time.time() * 1000), self.mapping, payload, b"") for thing in things]
+        now_ms = int(time.time() * 1000)
+        messages = [(HexBytes(thing), 0, now_ms, HexBytes(self.mapping), payload, b"") for thing in things]
         receipt = self.things(owner, "publishBatch", messages)
         assert len(receipt["logs"]) >= MESSAGE_READINGS * len(things), receipt
         return receipt
@@ -118,25 +130,24 @@ class Chain:
     def consumer(self, owner, thing):
         """Deploys a funded contract that may watch a thing."""
         contract = Web3.to_checksum_address(self.send(owner, None, FORWARDER)["contractAddress"])
-        self.things(owner, "grant", thing, contract, WATCH, 2**64 - 1)
+        self.things(owner, "grant", HexBytes(thing), contract, WATCH, 2**64 - 1)
         self.things(owner, "fund", contract, value=hex(10**19))
         return contract
 
     def watch(self, owner, contract, thing):
         """Creates a trigger, and returns its ID."""
-        members = next(it for it in INTERFACES["IThings"] if it.get("name") == "createTrigger")["inputs"][0][
-            "components"
-        ]
+        members = FUNCTIONS["createTrigger"]["inputs"][0]["components"]
         zero = {"bytes32": bytes(32), "int256[]": []}
         trigger = {it["name"]: zero.get(it["type"], 0) for it in members}
         trigger |= {
             "kind": PUBLISHED,
-            "thing": thing,
+            "thing": HexBytes(thing),
             "action": bytes([0, 0, 0, 1]),
             "actionGas": 100_000,
             "maxFeePerGas": 10**11,
         }
-        return int(self.things(owner, "createTrigger", trigger, to=contract)["logs"][0]["topics"][1], 16)
+        receipt = self.things(owner, "createTrigger", list(trigger.values()), to=contract)
+        return int(receipt["logs"][0]["topics"][1], 16)
 
     def offer(self, supplier, customer, device):
         register = {
@@ -161,10 +172,13 @@ class Chain:
             },
         }
 
+    def risks(self, method, request):
+        """Returns the overrides that a review needs."""
+        return [it["code"] for it in self.rpc(method, request)["findings"] if it["severity"] == "override"]
+
     def sign(self, method, request):
         """Accepts every risk of a review, and sends its transactions."""
-        risks = [it["code"] for it in self.rpc(method, request)["findings"] if it["severity"] == "override"]
-        review = self.rpc(method, request | {"overrides": risks})
+        review = self.rpc(method, request | {"overrides": self.risks(method, request)})
         assert review["isApproved"], review["findings"]
         for transaction in review["transactions"]:
             self.send(request["account"], transaction["to"], transaction["data"], transaction["value"])
@@ -175,6 +189,29 @@ class Chain:
         self.agreements += 1
         self.sign("pervade_reviewAgreement", {"account": customer, "agreement": self.agreements})
         return self.agreements
+
+    def agree_in_bulk(self, supplier, customer, devices):
+        """Makes an agreement on each device between parties that have agents, and returns the IDs.
+
+        A review reads the other agreements on its fleet. The customer therefore drafts all offers before it makes the
+        first, and the supplier accepts them without a review.
+        """
+        proposals = []
+        overrides = None
+        for device in devices:
+            request = {"account": customer, "offer": self.offer(supplier, customer, device)}
+            overrides = overrides or self.risks("pervade_draftAgreement", request)
+            review = self.rpc("pervade_draftAgreement", request | {"overrides": overrides})
+            assert review["isApproved"], review["findings"]
+            proposals += review["transactions"]
+
+        types = get_abi_input_types(FUNCTIONS["propose"])
+        for proposal in proposals:
+            self.send(customer, proposal["to"], proposal["data"], proposal["value"])
+            offer, periods, *_ = eth_abi.decode(types, HexBytes(proposal["data"])[4:])
+            self.send(supplier, proposal["to"], encode("accept", offer, periods, (0, [])), proposal["value"])
+        self.agreements += len(proposals)
+        return range(self.agreements - len(proposals) + 1, self.agreements + 1)
 
     def await_end(self, agreement):
         until(
@@ -208,8 +245,9 @@ class Chain:
         self.accept_messages(owner, fleet)
         devices = []
         for numbers in chunks(range(size.things - size.things // 10), 50):
-            logs = self.things(owner, "enroll", fleet, [[str(number)] for number in numbers])["logs"]
+            logs = self.things(owner, "enroll", HexBytes(fleet), [[str(number)] for number in numbers])["logs"]
             devices += dict.fromkeys(log["topics"][1] for log in logs)
+        self.unbilled = f"urn:other:{len(devices) - 1}"
         for number in range(size.things // 10):
             self.register(owner, f"urn:single:{number}")
 
@@ -218,7 +256,8 @@ class Chain:
             self.publish(owner, [devices[number % len(devices)] for number in numbers])
 
         progress(f"ending {size.agreements} agreements and {size.triggers} triggers")
-        for agreement in [self.agree(owner, customer, f"urn:other:{number}") for number in range(size.agreements)]:
+        first, *others = [f"urn:other:{number}" for number in range(size.agreements)]
+        for agreement in [self.agree(owner, customer, first), *self.agree_in_bulk(owner, customer, others)]:
             self.await_end(agreement)
         contract = self.consumer(owner, fleet)
         for _ in range(size.triggers):
