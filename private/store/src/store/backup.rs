@@ -6,7 +6,7 @@ use super::{
     DEFINITIONS_DIRECTORY, FORMAT_FILE, STREAMS_DIRECTORY, files,
     keys::KEYS_DIRECTORY,
     segment::Segment,
-    stream::{DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
+    stream::{ANSWERS_FILE, DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
 };
 use crate::{Error, error::At};
 use std::{fs::File, io, path::Path};
@@ -48,6 +48,7 @@ pub fn visit_store(root: &Path, visit: &mut Visitor<'_>) -> Result<(), Error> {
 fn visit_stream(root: &Path, stream: &Path, visit: &mut Visitor<'_>) -> Result<(), Error> {
     let _lock = files::lock_directory(&root.join(stream), File::lock_shared)?;
     visit(StoreEntry::Directory(stream))?;
+    visit(StoreEntry::File(&stream.join(ANSWERS_FILE)))?;
     visit_directory(root, &stream.join(STAGED_DIRECTORY), visit)?;
     for number in files::list(&root.join(stream))?.iter().filter_map(|name| Segment::parse_name(name)) {
         let segment = Segment::new(stream, number);

@@ -8,12 +8,14 @@
 //!               /N.segment        batches in the order of arrival, each in compressed pages sorted by device number
 //!               /N.index          the batches of a full segment, and which of them have each device
 //!               /tombstones
+//!               /answers          the owner's word on messages that this node may not read
 //!               /staged/*         submitted batches that are not committed yet
 //! ```
 //!
 //! A batch is written once and stays together, so serving, proving and streaming it read only its own bytes. Leaves,
 //! salts and tries are recomputed on demand.
 
+mod answers;
 mod backup;
 mod check;
 mod coverage;
@@ -381,6 +383,21 @@ impl Store {
         Ok(Some(contents.encode()))
     }
 
+    /// Like [`Self::export`] for the devices of some messages of a batch, but shows only these messages.
+    pub fn export_messages(
+        &self,
+        stream: B256,
+        batch: u64,
+        shown: &BTreeSet<Position>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let scope = Scope::Devices(shown.iter().map(|it| it.device).collect());
+        scope.check()?;
+        Ok(self.select(stream, batch, &scope, &Access::default())?.map(|(_, mut contents)| {
+            contents.hide(|device, dated| !shown.contains(&Position { batch, device, index: dated.index }));
+            contents.encode()
+        }))
+    }
+
     /// Encodes whatever is held of `scope`, for an owner that has lost the batch. If the batch is held only for some
     /// devices, that is at most [`SCOPE_DEVICES_MAX`] of them.
     pub fn export_held(&self, stream: B256, batch: u64, scope: &Scope) -> Result<Option<Vec<u8>>, Error> {
@@ -589,6 +606,19 @@ impl Store {
     ) -> Option<u64> {
         let Some(stream) = self.stream(stream) else { return batches.next() };
         stream.first_unchecked(batches, tags)
+    }
+}
+
+/// The owner's answers about messages that this node may not read. Each has a key, and holds up to some batch.
+impl Store {
+    /// Returns the last batch for which the answer with this key holds, or zero. It does not read from disk.
+    pub fn answer(&self, stream: B256, key: B256) -> u64 {
+        self.stream(stream).map_or(0, |stream| stream.answers.lock().get(key))
+    }
+
+    /// Stores answers durably, and returns whether any of them holds for more batches than before.
+    pub fn add_answers(&self, stream: B256, answers: &[(B256, u64)]) -> Result<bool, Error> {
+        self.stream_or_create(stream)?.answers.lock().add(answers)
     }
 }
 

@@ -1,6 +1,7 @@
 //! The files of one stream, and how batches are added to them and loaded from them.
 use super::{
     Statistics, Tuning,
+    answers::Answers,
     coverage::Coverage,
     devices::DeviceTable,
     files,
@@ -24,6 +25,7 @@ use std::{
     path::PathBuf,
 };
 
+pub const ANSWERS_FILE: &str = "answers";
 pub const DEVICES_FILE: &str = "devices";
 pub const TOMBSTONES_FILE: &str = "tombstones";
 pub const STAGED_DIRECTORY: &str = "staged";
@@ -43,6 +45,7 @@ pub struct StreamStore {
     pub staging: Staging,
     pub state: RwLock<State>,
     pub coverage: Mutex<Coverage>,
+    pub answers: Mutex<Answers>,
 }
 
 pub struct State {
@@ -118,7 +121,8 @@ impl StreamStore {
         let count = segments.len();
         let state = RwLock::new(State { devices, tombstones, segments, any, whole, memos: Mutex::default() });
         let (eraser, promoter, writer, coverage) = Default::default();
-        let stream = Self { directory, tuning, eraser, promoter, writer, staging, state, coverage };
+        let answers = Mutex::new(Answers::open(directory.join(ANSWERS_FILE))?);
+        let stream = Self { directory, tuning, eraser, promoter, writer, staging, state, coverage, answers };
 
         stream.seal(0..count.saturating_sub(1))?;
         // A crash can come between storing a batch and discarding its staged copy.
