@@ -3,6 +3,7 @@ use crate::{
     Agreement, Agreements,
     error::{AgreementError, Deadline, Result},
     evaluator::Evaluator,
+    private,
     record::terms,
     retention::{first_time_of_neighbors, missing_history},
 };
@@ -43,7 +44,9 @@ pub(crate) fn lacks_final_reading(engine: &Agreements, agreement: &Agreement, no
 
     for edges in edges.chunks(SEARCHED_EDGES_MAX) {
         let edges = BTreeSet::from_iter(edges.iter().copied());
-        if evaluator.neighbors(&edges)?.len() < edges.len() {
+        let found = evaluator.neighbors(&edges)?;
+        if found.len() < edges.len() {
+            private::ask_for_neighbors(&evaluator, edges.iter().filter(|it| !found.contains_key(*it)))?;
             return Ok(true);
         }
     }

@@ -11,9 +11,9 @@ use pervade_billing::{
     basis::is_omitted,
     sources::{Budget, Decoded, DeviceEdge, DeviceMessages, Devices, Neighbors, span_of},
 };
-use pervade_contracts::private::{Edge, Period, PrivateStream};
+use pervade_contracts::private::{BatchHeader, Edge, Period, PrivateStream};
 use pervade_history::{HistoryError, private::latest_state};
-use pervade_private_access::{Mappings, NeighborSearch};
+use pervade_private_access::{Mappings, NeighborQuestion, NeighborSearch};
 use pervade_private_store::{
     Access, Commitment, Erasure, LoadedBatch, MessageFault, ScanVisitor, Scope, Store, StoredMessage, Tombstone,
 };
@@ -83,13 +83,61 @@ pub(crate) fn neighbors(
             ..NeighborSearch::new(store, stream, engine.spec().signing_domain(), now(engine))
         };
         let mut found = Vec::new();
+        let mut filtered = Vec::new();
+        let mut questions = Vec::new();
         for &it in shares[index] {
             evaluator.deadline.check()?;
-            found.extend(search.find::<AgreementError>(&mut state, it.device, edge)?.map(|time| (it, time)));
+            if let Some(question) = question_of(&it) {
+                filtered.push(it);
+                questions.push(question);
+            } else {
+                found.extend(search.find::<AgreementError>(&mut state, it.device, edge)?.map(|time| (it, time)));
+            }
         }
+        let times = search.neighbors::<AgreementError>(&mut state, &questions, &|| evaluator.deadline.check())?;
+        found.extend(filtered.into_iter().zip(times).filter_map(|(it, time)| Some((it, time?))));
         Ok(found)
     })?;
     Ok(found.into_iter().flatten().collect())
+}
+
+fn question_of(it: &DeviceEdge) -> Option<NeighborQuestion> {
+    it.filter.map(|filter| NeighborQuestion { device: it.device, edge: it.edge, filter })
+}
+
+/// Has the peers asked about some edges without a neighbor in the store. A reader's zone ends with a meter's nearest
+/// message, so the reader would not notice a later one that its bill can use.
+pub(crate) fn ask_for_neighbors<'b>(
+    evaluator: &Evaluator<'_>,
+    edges: impl Iterator<Item = &'b DeviceEdge>,
+) -> Result<()> {
+    let engine = evaluator.engine;
+    let mut by_stream = BTreeMap::<B256, Vec<NeighborQuestion>>::new();
+    for (stream, question) in edges.filter_map(|it| Some((it.stream, question_of(it)?))) {
+        by_stream.entry(stream).or_default().push(question);
+    }
+
+    let mut state = latest_state(&engine.stores);
+    for (stream, questions) in by_stream {
+        let Some((store, record)) = open(evaluator, stream)? else { continue };
+        let mut search = NeighborSearch::new(store, stream, engine.spec().signing_domain(), now(engine));
+        let mut unanswered = Vec::new();
+        for it in questions {
+            if it.answered_through(store, stream, None) < record.batches
+                && search.zone_end::<AgreementError>(&mut state, it.device, it.edge)?.is_some()
+            {
+                unanswered.push(it);
+            }
+        }
+        ask(engine, stream, record.batches, unanswered);
+    }
+    Ok(())
+}
+
+fn ask(engine: &Agreements, stream: B256, last_batch: u64, questions: Vec<NeighborQuestion>) {
+    if let Some(service) = engine.stores.private.as_deref().filter(|_| !questions.is_empty()) {
+        service.ask_for_neighbors(stream, last_batch, questions);
+    }
 }
 
 /// Returns how many of some devices each core gets.
@@ -190,9 +238,12 @@ impl<'a> StreamScan<'a> {
 
     /// Returns the batches that overlap the time of a device, and for which the store cannot account. Each device has a
     /// time of its own, outside of which no one has to deliver it.
+    ///
+    /// Between a far end's edge and its neighbor, the owner's answer accounts for a batch. Without one, this asks for it.
     fn missing(&self, record: &PrivateStream, devices: &Devices) -> Result<Vec<u64>> {
         let tags = &BTreeSet::from_iter(devices.keys().copied());
-        let times = Vec::from_iter(devices.iter().map(|(tag, device)| (*tag, seconds(&device.span_ms))));
+        let needs = Vec::from_iter(devices.iter().map(|(tag, device)| self.need(*tag, device)));
+        let mut questions = BTreeSet::new();
         let mut state = latest_state(&self.evaluator.engine.stores);
         let mut missing = Vec::new();
         let tombstones = self.evaluator.engine.stores.tombstones.get(&mut state, self.stream, record.tombstones)?;
@@ -200,18 +251,27 @@ impl<'a> StreamScan<'a> {
         // The exceptions are read only once a batch lacks something, which is rare.
         let mut holds = None;
         let mut with_exceptions = BTreeMap::new();
-        let access = times.iter().fold(Access::default(), |all, (tag, time)| all.with(*tag, time.start, time.end));
+        let whole_access = needs.iter().fold(Access::default(), |all, it| all.with(it.tag, it.all.start, it.all.end));
+        let shared_access =
+            needs.iter().fold(Access::default(), |all, it| all.with(it.tag, it.shared.start, it.shared.end));
         let unchecked = |first| self.store.first_unchecked(self.stream, first..=self.batches.end - 1, tags);
         let batches = std::iter::successors(unchecked(self.batches.start), |batch| unchecked(batch + 1));
         for batch in batches.filter(|batch| self.counts(*batch)) {
             self.evaluator.deadline.check()?;
             let header = state.batch(self.stream, batch)?.ok_or_else(unknown_batch)?;
-            let overlapping = times.iter().filter(|(_, time)| header.overlaps(time.start, time.end));
-            let wanted = BTreeSet::from_iter(overlapping.map(|(tag, _)| *tag));
-            if !wanted.is_empty()
-                && let Some(Scope::Devices(lacking)) =
-                    self.store.missing(self.stream, batch, &Scope::Devices(wanted), &access)?
-            {
+            let mut whole = BTreeSet::new();
+            let mut shared = BTreeSet::new();
+            for need in needs.iter().filter(|it| header.overlaps(it.all.start, it.all.end)) {
+                if need.open_questions(&header).next().is_some() {
+                    whole.insert(need.tag);
+                } else if header.overlaps(need.shared.start, need.shared.end) {
+                    shared.insert(need.tag);
+                }
+            }
+
+            let mut lacking = self.lacking(batch, whole, &whole_access)?;
+            lacking.append(&mut self.lacking(batch, shared, &shared_access)?);
+            if !lacking.is_empty() {
                 let known = match holds.take() {
                     Some(known) => known,
                     None => state.hold_history_of(self.stream, &Vec::from_iter(tags.iter().copied()), tombstones)?,
@@ -223,13 +283,41 @@ impl<'a> StreamScan<'a> {
                 }
                 holds = Some(known);
                 let erasure = Erasure::of(&Commitment::from(&header), applying);
-                missing.extend(lacking.iter().any(|tag| !erasure.covers_batch(Some(*tag))).then_some(batch));
+                lacking.retain(|tag| !erasure.covers_batch(Some(*tag)));
+                missing.extend((!lacking.is_empty()).then_some(batch));
+                for need in needs.iter().filter(|it| lacking.contains(&it.tag)) {
+                    questions.extend(need.open_questions(&header));
+                }
             }
             if missing.len() == MISSING_BATCHES_MAX {
                 break;
             }
         }
+        ask(self.evaluator.engine, self.stream, self.batches.end - 1, Vec::from_iter(questions));
         Ok(missing)
+    }
+
+    fn need(&self, tag: B256, device: &DeviceMessages) -> Need {
+        let mut gaps = Vec::new();
+        for end in &device.far_ends {
+            gaps.extend(question_of(&end.at).map(|question| Gap {
+                question,
+                seconds: question.edge.seconds(end.neighbor),
+                answered_through: question.answered_through(self.store, self.stream, end.neighbor),
+            }));
+        }
+        Need { tag, all: seconds(&device.span_ms), shared: seconds(&device.shared_ms), gaps }
+    }
+
+    /// Returns those of some devices of which the store can lack messages in a batch that `access` allows.
+    fn lacking(&self, batch: u64, tags: BTreeSet<B256>, access: &Access) -> Result<BTreeSet<B256>> {
+        if tags.is_empty() {
+            return Ok(tags);
+        }
+        Ok(match self.store.missing(self.stream, batch, &Scope::Devices(tags), access)? {
+            Some(Scope::Devices(lacking)) => lacking,
+            _ => BTreeSet::new(),
+        })
     }
 
     /// Gives the devices their messages. The cores take turns between inflating different batches and decoding for
@@ -269,7 +357,7 @@ impl<'a> StreamScan<'a> {
         let mut count = 0_usize;
         let mut add = |index: usize, stored: &StoredMessage| -> Result<_> {
             let device = &mut devices[index];
-            if stored.span.overlaps(&device.messages.span_ms) {
+            if device.messages.needs(&stored.span.times_ms()) {
                 device.add(stored, mappings.read(&mut state, domain, stored)?, &own_budget);
             }
             count += 1;
@@ -290,6 +378,33 @@ impl<'a> StreamScan<'a> {
         }
         budget.absorb(&mut own_budget);
         Ok(())
+    }
+}
+
+/// The Unix seconds for which a store must account for one device.
+struct Need {
+    tag: B256,
+    all: Range<u64>,
+    /// The part of `all` that is left without the gaps.
+    shared: Range<u64>,
+    gaps: Vec<Gap>,
+}
+
+/// The time from an edge that reaches far to the neighbor of one source.
+struct Gap {
+    question: NeighborQuestion,
+    seconds: RangeInclusive<u64>,
+    /// The last batch in which, by the owner's word, the gap has no reading for the source.
+    answered_through: u64,
+}
+
+impl Need {
+    /// Returns the questions of the gaps that a batch overlaps, and whose answers do not hold for it.
+    fn open_questions(&self, batch: &BatchHeader) -> impl Iterator<Item = NeighborQuestion> {
+        let open = self.gaps.iter().filter(move |gap| {
+            gap.answered_through < batch.number && batch.overlaps(*gap.seconds.start(), *gap.seconds.end() + 1)
+        });
+        open.map(|gap| gap.question)
     }
 }
 

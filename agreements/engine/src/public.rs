@@ -181,7 +181,8 @@ impl<'a> NeighborSearch<'a> {
         let Self { edge, sources, continuations, open, found } = self;
         let edge = *edge;
         reading_times(&receipt.logs, sources, |source, mapping, time| {
-            let at = DeviceEdge { stream: source.thing, device: B256::ZERO, channel: Some(Channel::of(source)), edge };
+            let channel = Some(Channel::of(source));
+            let at = DeviceEdge { stream: source.thing, device: B256::ZERO, channel, filter: None, edge };
             let is_nearer = open.contains(&at) && edge.seconds(found.get(&at).copied()).contains(&time);
             if is_nearer && (mapping == source.mappingId || continuations.continues(mapping, source.mappingId)?) {
                 found.insert(at, time);

@@ -315,7 +315,8 @@ fn split_by_reading(
 ) -> Result<(Vec<Meter>, Vec<Meter>)> {
     let Some(length) = seconds.end().checked_sub(*seconds.start()) else { return Ok((Vec::new(), meters)) };
     let edge = Edge { side: Side::Before, time: *seconds.end(), margin: u32::try_from(length).unwrap_or(u32::MAX) };
-    let edge_of = |it: &Meter| DeviceEdge { stream: it.thing, device: it.device, channel: it.channel, edge };
+    let edge_of =
+        |it: &Meter| DeviceEdge { stream: it.thing, device: it.device, channel: it.channel, filter: None, edge };
 
     let (public_edges, private_edges): (Vec<_>, Vec<_>) =
         meters.iter().map(edge_of).partition(|it| it.channel.is_some());

@@ -17,6 +17,7 @@
 
 mod mappings;
 mod neighbors;
+mod questions;
 mod readers;
 mod replays;
 mod service;
@@ -24,6 +25,7 @@ mod tombstones;
 
 pub use mappings::{Mappings, MessageDates};
 pub use neighbors::{NEIGHBOR_MESSAGES_MAX, NeighborSearch};
+pub use questions::{ANSWER_BATCHES_MAX, NeighborAnswer, NeighborAnswers, NeighborQuestion};
 pub use readers::ReaderCache;
 pub use replays::{Predecessors, Replay};
 pub use service::{PrivateProgress, PrivateStreams};

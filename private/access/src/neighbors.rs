@@ -1,4 +1,4 @@
-//! Finds the nearest reading beyond an end of the time that an agreement shares.
+//! Finds the *zone* beyond an end of the time that an agreement shares, whose messages a reader gets without asking.
 //!
 //! A server, a reader and a bill all use this search on their own store. A store that lacks the nearest reading finds a
 //! more distant one or none. Its node then misses the batches in between, and so comes to the owner's result.
@@ -6,7 +6,7 @@ use crate::Mappings;
 use alloy_primitives::B256;
 use pervade_contracts::{
     SigningDomain,
-    private::{Edge, Side},
+    private::{Edge, Side, reaches_far},
 };
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_store::{Cursor, DeviceQuery, Order, Span, Store, StoredMessage};
@@ -14,8 +14,17 @@ use pervade_semantics::TimeSource;
 use pervade_storage::{StateView, StorageError};
 use std::ops::RangeInclusive;
 
-/// The most messages that are shared beyond an edge, if none of them has a reading that can be its neighbor.
+/// The most messages in a zone, if none of them has a reading.
 pub const NEIGHBOR_MESSAGES_MAX: usize = 16;
+
+/// The message with which a walk from an edge ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Until {
+    /// One with a usable reading.
+    Reading,
+    /// That, or any whose mapping reads a counter.
+    ReadingOrMeter,
+}
 
 /// A search for neighbors in one stream.
 pub struct NeighborSearch<'a> {
@@ -49,7 +58,23 @@ impl<'a> NeighborSearch<'a> {
         }
     }
 
-    /// Returns the Unix second at the far end of an edge's neighbor, if the device has one. Zero is a single thing.
+    /// Returns the Unix second at which an edge's zone ends, unless that is the whole reach. Zero is a single thing.
+    ///
+    /// The zone of an edge that reaches far ends with a meter's nearest message, even if that has no usable counter. A
+    /// bill then [asks](crate::NeighborQuestion) for its own neighbor.
+    ///
+    /// # Errors
+    /// Returns an error if the state or the store cannot be read.
+    pub fn zone_end<E: From<StorageError> + From<pervade_private_store::Error>>(
+        &mut self,
+        state: &mut PrivateState<'_, StateView>,
+        device: B256,
+        edge: Edge,
+    ) -> Result<Option<u64>, E> {
+        self.walk(state, device, edge, if reaches_far(edge.margin) { Until::ReadingOrMeter } else { Until::Reading })
+    }
+
+    /// Like [`Self::zone_end`], but passes a meter's messages without a usable counter at any edge.
     ///
     /// # Errors
     /// Returns an error if the state or the store cannot be read.
@@ -59,8 +84,22 @@ impl<'a> NeighborSearch<'a> {
         device: B256,
         edge: Edge,
     ) -> Result<Option<u64>, E> {
-        // Until the shared time starts, each new reading would be the nearest in turn.
-        if edge.side == Side::Before && self.now < edge.time {
+        self.walk(state, device, edge, Until::Reading)
+    }
+
+    /// Returns whether the shared time has yet to start. Until then, each new reading would be the nearest in turn.
+    pub(crate) fn is_early(&self, edge: Edge) -> bool {
+        edge.side == Side::Before && self.now < edge.time
+    }
+
+    fn walk<E: From<StorageError> + From<pervade_private_store::Error>>(
+        &mut self,
+        state: &mut PrivateState<'_, StateView>,
+        device: B256,
+        edge: Edge,
+        until: Until,
+    ) -> Result<Option<u64>, E> {
+        if self.is_early(edge) {
             return Ok(Some(edge.time));
         }
 
@@ -74,7 +113,7 @@ impl<'a> NeighborSearch<'a> {
             }
             walked = walked.join(stored.span);
             count += 1;
-            if count == NEIGHBOR_MESSAGES_MAX || self.has_reading(state, &stored)? {
+            if count == NEIGHBOR_MESSAGES_MAX || self.ends_walk(state, &stored, until)? {
                 let far_ms = if edge.side == Side::Before { walked.first_ms } else { walked.last_ms };
                 return Ok(Some(far_ms / 1_000));
             }
@@ -100,16 +139,21 @@ impl<'a> NeighborSearch<'a> {
         DeviceQuery { device, times_ms: first_ms..=last_ms, batches, order, after: Some(after), limit: 1 }
     }
 
-    /// Returns whether a message can be a neighbor. A meter's must have a counter, and not only a status. No bill counts
+    /// Returns whether a message ends a walk. A meter's reading must be of a counter, and not only a status. No bill counts
     /// a reading whose time is a substitute, as it can be after a power cut.
-    fn has_reading(
+    fn ends_walk(
         &mut self,
         state: &mut PrivateState<'_, StateView>,
         stored: &StoredMessage,
+        until: Until,
     ) -> Result<bool, StorageError> {
-        let Ok(readings) = self.mappings.read(state, self.domain, stored)? else { return Ok(false) };
         let decoder = self.mappings.load(state, stored.message.mapping)?;
         let counters = Vec::from_iter(decoder.into_iter().flat_map(|it| it.counters()));
+        if until == Until::ReadingOrMeter && !counters.is_empty() {
+            return Ok(true);
+        }
+
+        let Ok(readings) = self.mappings.read(state, self.domain, stored)? else { return Ok(false) };
         let mut dated = readings.observations.iter().filter(|it| it.time_source != TimeSource::Fallback);
         Ok(dated.any(|it| counters.is_empty() || counters.contains(&it.property)))
     }

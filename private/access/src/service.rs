@@ -1,4 +1,5 @@
 //! The interface of the service that fills a node's private store.
+use crate::NeighborQuestion;
 use alloy_primitives::B256;
 use pervade_private_store::Store;
 use pervade_rpc_types::{PrivateDefinition, PrivateKeyEnrollment, PrivateStaging, PrivateStatus, PrivateSubmission};
@@ -49,6 +50,9 @@ pub trait PrivateStreams: Send + Sync {
     fn store(&self) -> &Store;
     /// Returns a channel that changes after each examined block, stored batch and applied tombstone.
     fn progress(&self) -> watch::Receiver<Arc<PrivateProgress>>;
+    /// Has the peers asked for the neighbors of a bill that counts the batches up to `last_batch`. It returns at once, and
+    /// the answers arrive in the store. The caller repeats the questions that stay open.
+    fn ask_for_neighbors(&self, stream: B256, last_batch: u64, questions: Vec<NeighborQuestion>);
     /// Returns the status for operators.
     ///
     /// # Errors

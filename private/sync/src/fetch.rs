@@ -2,6 +2,7 @@
 use crate::{
     PrivateError, Result,
     chain::{Head, is_registered},
+    questions::ask,
     service::PrivateService,
     settle::record_tombstones,
     wire::{Request, decode_response, names_many},
@@ -13,6 +14,7 @@ use parking_lot::Mutex;
 use pervade_chainspec::NodeId;
 use pervade_contracts::private::{BatchHeader, PrivateStream, Side};
 use pervade_p2p::RequestError;
+use pervade_private_access::{ANSWER_BATCHES_MAX, NeighborQuestion};
 use pervade_private_store::{Access, BATCH_MESSAGES_MAX, Commitment, Definition, Error, SCOPE_DEVICES_MAX, Scope};
 use std::{
     collections::BTreeMap,
@@ -24,7 +26,7 @@ use std::{
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The time after which a job sends no further request, so that other streams get their turn. The rest is retried.
-const JOB_TIME_TARGET: Duration = RESPONSE_TIME_MAX;
+pub(crate) const JOB_TIME_TARGET: Duration = RESPONSE_TIME_MAX;
 
 /// The connections to peers.
 pub(crate) trait Transport: Sync {
@@ -40,6 +42,7 @@ type Consumer<'a> = dyn FnMut(&Commitment, &[u8]) -> Result<bool> + 'a;
 pub(crate) enum Wanted {
     Definition(PrivateStream),
     Batches { scope: Scope, commitments: Vec<Commitment> },
+    Neighbors { last_batch: u64, questions: Vec<NeighborQuestion> },
 }
 
 /// A fetch from the nodes that may have the data.
@@ -69,6 +72,7 @@ impl Job {
         match &self.wanted {
             Wanted::Batches { scope: Scope::Devices(tags), .. } => tags.contains(&device),
             Wanted::Batches { scope: Scope::Whole, .. } => true,
+            Wanted::Neighbors { questions, .. } => questions.iter().any(|it| it.device == device),
             Wanted::Definition(_) => false,
         }
     }
@@ -133,7 +137,7 @@ pub(crate) struct Fetched {
     pub(crate) job: Job,
     /// The numbers of the batches that were stored, or the error of this node's store.
     pub(crate) stored: Result<Vec<u64>>,
-    /// Whether a part of another batch was stored.
+    /// Whether a part of another batch, or an answer to a question, was stored.
     pub(crate) has_parts: bool,
     /// Whether every source was asked, and has responded each time.
     pub(crate) is_answered: bool,
@@ -157,7 +161,7 @@ impl<T: Transport> Transport for RecordingTransport<'_, T> {
 ///
 /// Faults do not lower a peer's network score. Otherwise a private stream could get a validator banned.
 pub(crate) struct Fetcher {
-    service: Arc<PrivateService>,
+    pub(crate) service: Arc<PrivateService>,
     /// The time of each peer's last fault, which counts for the retry interval.
     faults: Mutex<BTreeMap<NodeId, Instant>>,
 }
@@ -176,6 +180,12 @@ impl Fetcher {
                 self.definition(job.stream, info, &self.sources(&job), transport).map(|()| Vec::new())
             }
             Wanted::Batches { scope, commitments } => self.import(&job, scope, commitments, transport, &mut has_parts),
+            Wanted::Neighbors { last_batch, questions } => {
+                ask(self, &job, *last_batch, questions, transport).map(|has_news| {
+                    has_parts = has_news;
+                    Vec::new()
+                })
+            }
         };
         match stored.and_then(|stored| self.import_parts(&job, transport, &mut has_parts).map(|()| stored)) {
             Ok(stored) => {
@@ -249,7 +259,7 @@ impl Fetcher {
     }
 
     /// Returns the nodes to try, in order. After a fault, a node of the owner comes last, and any other is left out.
-    fn sources(&self, job: &Job) -> Vec<NodeId> {
+    pub(crate) fn sources(&self, job: &Job) -> Vec<NodeId> {
         let mut faults = self.faults.lock();
         faults.retain(|_, time| time.elapsed() < self.service.settings.retry_interval);
         let sound = job.owner_nodes.iter().chain(&job.reader_nodes).filter(|node| !faults.contains_key(node));
@@ -258,17 +268,18 @@ impl Fetcher {
         sound.chain(faulty).copied().collect()
     }
 
-    fn on_fault(&self, node: NodeId, stream: B256, reason: &dyn std::fmt::Display) {
+    pub(crate) fn on_fault(&self, node: NodeId, stream: B256, reason: &dyn std::fmt::Display) {
         if self.faults.lock().insert(node, Instant::now()).is_none() {
             tracing::warn!(peer = %node, %stream, %reason, "peer failed to deliver valid private data");
         }
     }
 
     /// Returns the items of a node's response, which are none if the request failed.
-    fn items(&self, node: NodeId, request: &Request, transport: &impl Transport) -> Vec<Option<Bytes>> {
+    pub(crate) fn items(&self, node: NodeId, request: &Request, transport: &impl Transport) -> Vec<Option<Bytes>> {
         let (stream, requested) = match request {
             Request::KeyPage { stream, .. } | Request::Definition { stream } => (*stream, 1),
             Request::Batches { stream, batches, .. } => (*stream, batches.len()),
+            Request::Neighbors { stream, .. } => (*stream, 1 + ANSWER_BATCHES_MAX),
         };
         let started = Instant::now();
         let response = transport.request(node, request.encode());

@@ -129,6 +129,13 @@ impl Follower {
         let members = self.members.clone();
         let node = service.identity.node;
         let mut context = Context { head, store: &service.store, members: &members, member: self.member, node, now };
+        let asked = std::mem::take(&mut *service.questions.lock());
+        for (id, questions) in asked {
+            if let Some(stream) = self.streams.get_mut(&id) {
+                stream.on_questions(questions);
+            }
+        }
+
         let mut problem = None;
         for stream in self.streams.values_mut() {
             match stream.update(&mut context, &mut self.erasures) {

@@ -32,6 +32,7 @@ mod erasures;
 mod fetch;
 mod follower;
 mod neighbors;
+mod questions;
 mod ranges;
 mod replicas;
 mod reserve;

@@ -7,6 +7,7 @@
 //!
 //! A *zone* reaches from an edge to the nearest reading that the store has, and shrinks as nearer ones arrive. A peer
 //! serves only its own zone, so the requests start at the edge. No feed waits for these batches, and none is challenged.
+//! A bill that cannot use a meter's nearest message [asks](crate::questions) for its own neighbor.
 use crate::{
     Result,
     backlog::Backlog,
@@ -36,7 +37,7 @@ pub(crate) fn zone(
     reader: &Reader,
     edge: Edge,
 ) -> Result<Reader> {
-    let neighbor = search.find::<crate::PrivateError>(&mut head.state, reader.device, edge)?;
+    let neighbor = search.zone_end::<crate::PrivateError>(&mut head.state, reader.device, edge)?;
     let (from_time, last) = edge.seconds(neighbor).into_inner();
     Ok(Reader { from_time, to_time: last + 1, margin: 0, ..*reader })
 }

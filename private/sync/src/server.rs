@@ -3,9 +3,10 @@ use crate::{
     Result,
     chain::{Head, access, registered_definition, scope},
     neighbors::zone,
+    questions::answer,
     service::PrivateService,
     settle::{record_tombstones, settle_staged},
-    wire::{LENGTH_BYTES, Request, append_item, names_many},
+    wire::{LENGTH_BYTES, Request, append_item, encode_answers, names_many},
 };
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
@@ -60,7 +61,8 @@ pub(crate) fn respond(
 
     let (Request::Definition { stream: id }
     | Request::KeyPage { stream: id, .. }
-    | Request::Batches { stream: id, .. }) = *request;
+    | Request::Batches { stream: id, .. }
+    | Request::Neighbors { stream: id, .. }) = *request;
     let mut head = service.head()?;
     let head = &mut head;
     let store = &service.store;
@@ -96,6 +98,10 @@ pub(crate) fn respond(
         }
         (Request::Batches { scope, batches, .. }, Some(stream)) if !members.is_empty() => {
             export(head, service, (id, &stream), (member, &members), scope, batches).map(Some)
+        }
+        (Request::Neighbors { last_batch, questions, .. }, Some(stream)) if !members.is_empty() => {
+            let answers = answer(head, store, (id, &stream), (member, &members), *last_batch, questions)?;
+            Ok(Some(encode_answers(&answers)))
         }
         _ => Ok(Some(unavailable())),
     }

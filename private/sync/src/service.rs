@@ -3,6 +3,7 @@ use crate::{
     PrivateError, Result, SyncSettings,
     admission::{Admission, BEHIND_SECONDS, BatchPlace, DeviceCount, admitted},
     chain::{Head, Identity, registered_definition, tag},
+    questions::Waiting,
     replicas::Replicas,
     reserve::Needs,
     settle::settle_staged,
@@ -18,7 +19,7 @@ use pervade_client::rpc_types::{
 };
 use pervade_contracts::private::PrivateStream;
 use pervade_evm_ext::private::PrivateState;
-use pervade_private_access::{Mappings, MessageDates, PrivateProgress, PrivateStreams, ReaderCache};
+use pervade_private_access::{Mappings, MessageDates, NeighborQuestion, PrivateProgress, PrivateStreams, ReaderCache};
 use pervade_private_store::{Definition, Error, Invalid, Message, STAGED_BATCHES_MAX, Store, decode_messages};
 use pervade_storage::Storage;
 use std::{
@@ -49,6 +50,8 @@ pub struct PrivateService {
     pub(crate) settings: SyncSettings,
     pub(crate) progress: watch::Sender<Arc<PrivateProgress>>,
     pub(crate) needs: Mutex<Needs>,
+    /// The questions that the follower has yet to take over, by stream.
+    pub(crate) questions: Mutex<BTreeMap<B256, Waiting>>,
     pub(crate) replicas: Replicas,
     report: Mutex<Arc<Report>>,
     agent_problem: Mutex<Option<String>>,
@@ -88,6 +91,7 @@ impl PrivateService {
             settings,
             progress,
             needs: Mutex::default(),
+            questions: Mutex::default(),
             replicas: Replicas::default(),
             report: Mutex::default(),
             agent_problem: Mutex::default(),
@@ -339,6 +343,10 @@ impl PrivateStreams for PrivateService {
 
     fn progress(&self) -> watch::Receiver<Arc<PrivateProgress>> {
         self.progress.subscribe()
+    }
+
+    fn ask_for_neighbors(&self, stream: B256, last_batch: u64, questions: Vec<NeighborQuestion>) {
+        self.questions.lock().entry(stream).or_default().add(questions.into_iter().map(|it| (last_batch, it)));
     }
 
     fn status(&self) -> Result<PrivateStatus, String> {

@@ -6,10 +6,11 @@ use crate::{
     erasures::{Erasure, Erasures},
     fetch::{Fetched, Job, Part, Selection, Wanted},
     neighbors::Zones,
+    questions::Waiting,
     ranges::Ranges,
     reserve::Evidence,
     settle::{Eraser, settle_staged},
-    wire::REQUEST_BATCHES_MAX,
+    wire::{REQUEST_BATCHES_MAX, REQUEST_QUESTIONS_MAX},
 };
 use alloy_primitives::B256;
 use pervade_chainspec::NodeId;
@@ -54,6 +55,8 @@ pub(crate) struct StreamReport {
     pub(crate) failed: Ranges,
     /// The same for the batches that are needed only to find the nearest reading outside an agreement's time.
     pub(crate) failed_neighbors: [Ranges; 2],
+    /// The last batch that any bill has counted whose [questions](crate::questions) the peers were asked.
+    pub(crate) asked_through: u64,
     /// The time since which the node has been able to fetch.
     pub(crate) since: Instant,
     /// The member that owns the stream.
@@ -83,6 +86,9 @@ pub(crate) struct FollowedStream {
     backlog: Backlog,
     awaited: Ranges,
     zones: [Zones; 2],
+    questions: Waiting,
+    /// See [`StreamReport::asked_through`].
+    asked_through: u64,
     since: Instant,
     /// The time since which all sources have responded to each fetch that failed, and none has delivered a failed
     /// batch or a part.
@@ -117,6 +123,8 @@ impl FollowedStream {
             backlog: Backlog::new(retry_interval, now),
             awaited: Ranges::default(),
             zones: [Side::Before, Side::After].map(|side| Zones::new(id, side, retry_interval, now)),
+            questions: Waiting::default(),
+            asked_through: 0,
             since: now,
             answered_since: None,
             definition: None,
@@ -139,6 +147,13 @@ impl FollowedStream {
     /// Restarts the time for which the node has tried to fetch, because its own outage is no fault of the owner.
     pub(crate) const fn on_resumed(&mut self, now: Instant) {
         self.since = now;
+    }
+
+    /// Takes over the questions of bills. The owner has no one to ask.
+    pub(crate) fn on_questions(&mut self, questions: Waiting) {
+        if !self.is_owner() {
+            self.questions.append(questions);
+        }
     }
 
     fn is_owner(&self) -> bool {
@@ -166,7 +181,8 @@ impl FollowedStream {
 
     /// Returns whether the node lacks anything.
     pub(crate) fn is_waiting(&self) -> bool {
-        !self.backlog.missing().is_empty() || self.lacks_definition() || self.zones.iter().any(Zones::is_waiting)
+        let lacks_neighbors = !self.questions.is_empty() || self.zones.iter().any(Zones::is_waiting);
+        !self.backlog.missing().is_empty() || self.lacks_definition() || lacks_neighbors
     }
 
     fn lacks_definition(&self) -> bool {
@@ -368,16 +384,22 @@ impl FollowedStream {
         for index in 0..self.zones.len() {
             let Some((scope, batches)) = self.zones[index].next_batches(context, &self.info)? else { continue };
             let commitments = batches.iter().map(Commitment::from).collect();
-            let mut job = self.job(context, Wanted::Batches { scope, commitments }, &[]);
-            // An arbiter must be able to get the readings from the party that does not own them.
-            let parties = self.readers.iter().filter(|it| it.margin > 0 && job.has_device(it.device));
-            let members = BTreeSet::from_iter(parties.map(|it| it.member));
-            let nodes = members.into_iter().flat_map(|member| context.members.nodes_of(member));
-            job.reader_nodes = nodes.filter(|node| Some(*node) != context.node).collect();
-            job.neighbors = Some(self.zones[index].side());
-            return Ok(Some(job));
+            let job = self.job_with_parties(context, Wanted::Batches { scope, commitments });
+            return Ok(Some(Job { neighbors: Some(self.zones[index].side()), ..job }));
         }
-        Ok(None)
+        let Some((last_batch, questions)) = self.questions.take(REQUEST_QUESTIONS_MAX) else { return Ok(None) };
+        Ok(Some(self.job_with_parties(context, Wanted::Neighbors { last_batch, questions })))
+    }
+
+    /// Creates a job whose sources include the parties to the agreements on its devices. An arbiter must be able to get
+    /// the readings from the party that does not own them.
+    fn job_with_parties(&self, context: &Context<'_, '_>, wanted: Wanted) -> Job {
+        let mut job = self.job(context, wanted, &[]);
+        let parties = self.readers.iter().filter(|it| it.margin > 0 && job.has_device(it.device));
+        let members = BTreeSet::from_iter(parties.map(|it| it.member));
+        let nodes = members.into_iter().flat_map(|member| context.members.nodes_of(member));
+        job.reader_nodes = nodes.filter(|node| Some(*node) != context.node).collect();
+        job
     }
 
     /// Returns a fetch of the evidence that the next few batches lack. It advances `next`, and clears it after the last.
@@ -472,9 +494,16 @@ impl FollowedStream {
 
     /// Records the result of a job.
     pub(crate) fn on_fetched(&mut self, fetched: &Fetched, now: Instant) {
-        let Wanted::Batches { scope, commitments } = &fetched.job.wanted else {
-            self.definition_due = Some(now + self.retry_interval.min(DEFINITION_PAUSE_MAX));
-            return;
+        let (scope, commitments) = match &fetched.job.wanted {
+            Wanted::Batches { scope, commitments } => (scope, commitments),
+            Wanted::Definition(_) => {
+                self.definition_due = Some(now + self.retry_interval.min(DEFINITION_PAUSE_MAX));
+                return;
+            }
+            Wanted::Neighbors { last_batch, .. } => {
+                self.asked_through = self.asked_through.max(*last_batch);
+                return;
+            }
         };
         for zones in &mut self.zones {
             zones.on_stored(commitments);
@@ -545,6 +574,7 @@ impl FollowedStream {
             awaited: self.awaited.clone(),
             failed: self.backlog.failed().clone(),
             failed_neighbors: self.zones.each_ref().map(|zones| zones.failed().clone()),
+            asked_through: self.asked_through,
             since: self.since,
             owner: self.info.member,
             complete_block,

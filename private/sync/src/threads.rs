@@ -343,8 +343,9 @@ impl PrivateThreads {
             let Some(stream) = report.streams.get(&id) else { return Ok(head.state.stream(id)?.is_none()) };
             let has_failed = |batch| {
                 let is_neighbor = !stream.missing.contains(batch);
-                stream.failed.contains(batch)
-                    || (is_neighbor && stream.failed_neighbors.iter().any(|failed| failed.contains(batch)))
+                let is_asked_for =
+                    batch <= stream.asked_through || stream.failed_neighbors.iter().any(|it| it.contains(batch));
+                stream.failed.contains(batch) || (is_neighbor && is_asked_for)
             };
             let untried = batches.iter().copied().chain(stream.missing.iter()).find(|it| !has_failed(*it));
             let untried = untried.map(|batch| head.batch(id, batch)).transpose()?;

@@ -83,7 +83,7 @@ impl<'a> ItemPeriod<'a> {
     pub fn request(&self, streams: &mut Streams, rules: &Rules) {
         for Service { source, reach, .. } in self.services(rules).iter().flatten() {
             if !reach.span_ms.is_empty() {
-                want(streams.entry(reach.share).or_default(), source, &reach.span_ms);
+                want(streams.entry(reach.share).or_default(), source, reach);
             }
         }
     }

@@ -97,6 +97,7 @@ mod tests {
             awaited,
             failed,
             failed_neighbors,
+            asked_through: 0,
             since,
             owner: 1,
             complete_block: 0,

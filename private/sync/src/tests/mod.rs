@@ -7,6 +7,7 @@ mod enrollment;
 mod neighbors;
 mod network;
 mod pairs;
+mod questions;
 mod quota;
 mod readers;
 mod replicas;

@@ -14,18 +14,24 @@ use pervade_private_access::NEIGHBOR_MESSAGES_MAX;
 use pervade_private_store::{DeviceMessage, DeviceQuery, Message, Scope, encode_messages};
 use std::ops::RangeInclusive;
 
-const HOUR: u64 = 3_600;
+pub(super) const HOUR: u64 = 3_600;
 /// The default margin of a meter, in seconds.
-const MARGIN: u32 = 4 * 86_400;
+pub(super) const MARGIN: u32 = 4 * 86_400;
+/// A margin with which an edge does not reach far.
+const SHORT_MARGIN: u32 = 23 * 3_600;
 const DEVICES: [&str; 3] = ["a", "b", "c"];
 
 /// Lets a customer rent a device from half past one hour to half past another.
 fn rent(network: &Network, device: &str, hours: &RangeInclusive<u64>) {
-    let times = [hours.start(), hours.end()].map(|hour| START + hour * HOUR + HOUR / 2);
-    agree_for(network, network.tag(device), times, MARGIN);
+    rent_with(network, device, hours, MARGIN);
 }
 
-fn wait_until(network: &Network, hour: u64) {
+fn rent_with(network: &Network, device: &str, hours: &RangeInclusive<u64>, margin: u32) {
+    let times = [hours.start(), hours.end()].map(|hour| START + hour * HOUR + HOUR / 2);
+    agree_for(network, network.tag(device), times, margin);
+}
+
+pub(super) fn wait_until(network: &Network, hour: u64) {
     network.wait(START + hour * HOUR - network.time.get());
 }
 
@@ -152,11 +158,11 @@ fn the_owner_serves_no_earlier_batch_than_that_of_the_nearest_reading_and_none_b
 }
 
 #[test]
-fn the_search_for_a_neighbor_passes_messages_without_a_reading_up_to_the_limit() {
+fn the_zone_of_a_short_margin_passes_messages_without_a_reading_up_to_the_limit() {
     for unreadable in [NEIGHBOR_MESSAGES_MAX - 1, NEIGHBOR_MESSAGES_MAX] {
         let network = Network::new();
         let owner = network.owner();
-        rent(&network, "a", &(30..=40));
+        rent_with(&network, "a", &(20..=40), SHORT_MARGIN);
         for hour in 1..=2 {
             wait_until(&network, hour);
             network.commit(&owner, &[("a", hour as i32)]);
@@ -196,12 +202,12 @@ fn a_second_node_gets_the_neighbors_without_the_owner() {
 }
 
 #[test]
-fn a_reading_with_a_substitute_time_is_no_neighbor() {
+fn a_reading_with_a_substitute_time_does_not_end_the_zone_of_a_short_margin() {
     // The control has a usable time.
     for (payload, expected) in [(r#"{"t":3}"#, &[2, 3][..]), (r#"{"t":3,"age":0}"#, &[3])] {
         let network = Network::new();
         let owner = network.owner();
-        rent(&network, "a", &(30..=40));
+        rent_with(&network, "a", &(20..=40), SHORT_MARGIN);
         wait_until(&network, 2);
         network.commit(&owner, &[("a", 2)]);
         wait_until(&network, 3);

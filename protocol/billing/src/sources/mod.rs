@@ -7,7 +7,7 @@ mod public;
 mod reach;
 
 pub use public::{add_receipt, lead_seconds_max, reading_times};
-pub use reach::{DeviceEdge, ListedDevices, Neighbors, Share};
+pub use reach::{DeviceEdge, FarEnd, ListedDevices, Neighbors, Share};
 pub(crate) use reach::{Narrowing, Reach};
 
 use alloy_primitives::B256;
@@ -162,6 +162,10 @@ impl Rejections {
 pub struct DeviceMessages {
     /// The event times that any of its sources needs.
     pub span_ms: RangeInclusive<u64>,
+    /// The part of those times of which its sources need all messages. It can be empty.
+    pub shared_ms: RangeInclusive<u64>,
+    /// The ends beyond that part, at each of which a source needs only its neighbor.
+    pub far_ends: BTreeSet<FarEnd>,
     /// The messages of each channel that a source reads.
     pub channels: BTreeMap<Channel, Vec<Message>>,
     /// The messages that yield no readings, by reason.
@@ -182,10 +186,13 @@ pub type Devices = BTreeMap<B256, DeviceMessages>;
 /// batches outside its share.
 pub type Streams = BTreeMap<Option<Share>, Devices>;
 
-/// Adds a source to the devices whose messages are to be collected for some Unix milliseconds.
-pub(crate) fn want(devices: &mut Devices, source: &Source, span_ms: &RangeInclusive<u64>) {
+/// Adds a source to the devices whose messages are to be collected.
+pub(crate) fn want(devices: &mut Devices, source: &Source, reach: &Reach) {
+    let span_ms = &reach.span_ms;
     let empty = || DeviceMessages {
         span_ms: span_ms.clone(),
+        shared_ms: reach.shared_ms(),
+        far_ends: BTreeSet::new(),
         channels: BTreeMap::new(),
         rejected: BTreeMap::new(),
         mappings: BTreeSet::new(),
@@ -195,6 +202,8 @@ pub(crate) fn want(devices: &mut Devices, source: &Source, span_ms: &RangeInclus
     };
     let device = devices.entry(device_of(source)).or_insert_with(empty);
     device.span_ms = join(device.span_ms.clone(), span_ms.clone());
+    device.shared_ms = join(device.shared_ms.clone(), reach.shared_ms());
+    device.far_ends.extend(reach.far_ends.into_iter().flatten());
     device.channels.entry(Channel::of(source)).or_default();
     device.originals.entry(Channel::of(source)).or_default();
     device.mappings.insert(source.mappingId);
@@ -212,6 +221,14 @@ fn join(one: RangeInclusive<u64>, other: RangeInclusive<u64>) -> RangeInclusive<
 }
 
 impl DeviceMessages {
+    /// Returns whether a private message with these event times can count. The others must not use up the budget, or a
+    /// bill could fail only on the node that has them.
+    pub fn needs(&self, times_ms: &RangeInclusive<u64>) -> bool {
+        let seconds = *times_ms.start() / 1_000..=*times_ms.end() / 1_000;
+        (times_ms.start() <= self.shared_ms.end() && self.shared_ms.start() <= times_ms.end())
+            || self.far_ends.iter().any(|end| end.neighbor.is_some_and(|second| seconds.contains(&second)))
+    }
+
     /// Finds the mappings of the collected messages that count as one that a source names. `continues` is
     /// `Mapping::continues` for two IDs.
     ///
@@ -244,10 +261,16 @@ impl DeviceMessages {
     pub(crate) fn messages_for(&self, source: &Source, reach: &Reach) -> Vec<Cow<'_, Message>> {
         let all = self.channels.get(&Channel::of(source)).map_or(&[][..], Vec::as_slice);
         let mut messages = Vec::with_capacity(all.len());
-        messages.extend(all.iter().filter(|message| reach.has(message)).map(Cow::Borrowed));
-        for message in &mut messages {
-            if self.continuations.contains(&(message.provenance.mapping, source.mappingId)) {
-                message.to_mut().provenance.mapping = source.mappingId;
+        let shared_ms = reach.shared_ms();
+        for message in all {
+            let mapping = message.provenance.mapping;
+            let continues = self.continuations.contains(&(mapping, source.mappingId));
+            if reach.has(message, &shared_ms, continues || mapping == source.mappingId) {
+                let mut message = Cow::Borrowed(message);
+                if continues {
+                    message.to_mut().provenance.mapping = source.mappingId;
+                }
+                messages.push(message);
             }
         }
         messages
@@ -349,9 +372,20 @@ mod tests {
         let channels = [(CHANNEL, Vec::new())].into();
         let least_trust = [(SIGNED.key, SIGNED.trust)].into();
         let originals = [(CHANNEL, Originals::default())].into();
-        let (rejected, mappings, continuations) = Default::default();
+        let (far_ends, rejected, mappings, continuations) = Default::default();
         let budget = Budget { values: (PASS_VALUES_MAX - 1).into(), strays: Arc::new((STRAY_VALUES_MAX - 1).into()) };
-        (DeviceMessages { span_ms: 5..=9, channels, rejected, mappings, continuations, least_trust, originals }, budget)
+        let device = DeviceMessages {
+            span_ms: 5..=9,
+            shared_ms: 5..=9,
+            far_ends,
+            channels,
+            rejected,
+            mappings,
+            continuations,
+            least_trust,
+            originals,
+        };
+        (device, budget)
     }
 
     fn signed(time_ms: u64) -> Decoded {

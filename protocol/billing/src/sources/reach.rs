@@ -6,7 +6,7 @@ use pervade_contracts::{
     agreements::{Offer, Source},
     private::{Edge, ListedDevice, Side, reaches_far},
 };
-use pervade_readings::series::{Message, Window};
+use pervade_readings::series::{Message, Sample, SourceFilter, Window};
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 /// A private stream, and about the Unix seconds for which some of its devices are read. Those are collected together.
@@ -27,17 +27,28 @@ pub struct DeviceEdge {
     pub stream: B256,
     /// The tag of the device, or zero for a single or public thing.
     pub device: B256,
-    /// The channel of a public thing. The neighbor of a private device is the same for all of its channels.
+    /// The channel of a public thing.
     pub channel: Option<Channel>,
+    /// The source of a private device, if the edge reaches far. Otherwise, all of its sources have the same neighbor.
+    pub filter: Option<SourceFilter>,
     /// The end.
     pub edge: Edge,
+}
+
+/// An edge with a filter, at which the readings of a source end. Beyond the edge, only its neighbor counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FarEnd {
+    /// The edge.
+    pub at: DeviceEdge,
+    /// The Unix second of the neighbor, if there is one.
+    pub neighbor: Option<u64>,
 }
 
 /// The devices in an offer's lists, by stream and tag.
 pub type ListedDevices = BTreeMap<(B256, B256), ListedDevice>;
 
-/// The Unix second at the far end of the neighbor of each edge that has one. For a public thing, any reading within the
-/// margin can stand for the nearest.
+/// The Unix second of the neighbor of each edge that has one. For a private device without a filter, it is the far end of
+/// the zone. For a public thing, any reading within the margin can stand for the nearest.
 pub type Neighbors = BTreeMap<DeviceEdge, u64>;
 
 /// What limits the bills of an agreement with narrow holds.
@@ -58,6 +69,8 @@ pub(crate) struct Reach {
     pub(crate) span_ms: RangeInclusive<u64>,
     /// The ends of the shared time that are within the margin.
     pub(crate) edges: [Option<DeviceEdge>; 2],
+    /// Those of the edges that have a filter, and that limit the event times.
+    pub(crate) far_ends: [Option<FarEnd>; 2],
 }
 
 impl Reach {
@@ -75,16 +88,16 @@ impl Reach {
             let until = if shared.until == 0 { u64::MAX } else { shared.until };
             let share = Share { stream: shared.stream, from: shared.from, until, is_extended: false };
             let both = Window { start: window.start.max(shared.from), end: window.end.min(until), ..window };
-            let reach = Self { share: Some(share), span_ms: both.span_ms(), edges: [None; 2] };
+            let reach = Self { share: Some(share), span_ms: both.span_ms(), edges: [None; 2], far_ends: [None; 2] };
             match narrowing {
                 Some(_) if both.start > both.end => Self { span_ms: RangeInclusive::new(1, 0), ..reach },
                 // A whole fleet is shared with its margins.
-                Some(narrowing) if shared.device == source.device => narrowing.reach(offer, share, shared.device, both),
+                Some(narrowing) if shared.device == source.device => narrowing.reach(offer, share, source, both),
                 _ => reach,
             }
         });
         let widest = reaches.max_by_key(|it| it.span_ms.end().saturating_sub(*it.span_ms.start()));
-        widest.unwrap_or_else(|| Self { share: None, span_ms: window.span_ms(), edges: [None; 2] })
+        widest.unwrap_or_else(|| Self { share: None, span_ms: window.span_ms(), edges: [None; 2], far_ends: [None; 2] })
     }
 
     /// Extends the reach of a public source to its neighbor at an end of the item's time, so that the bills on both
@@ -93,7 +106,8 @@ impl Reach {
         if self.share.is_some() || !source.device.is_zero() || !reaches_far(edge.margin) {
             return;
         }
-        let at = DeviceEdge { stream: source.thing, device: B256::ZERO, channel: Some(Channel::of(source)), edge };
+        let channel = Some(Channel::of(source));
+        let at = DeviceEdge { stream: source.thing, device: B256::ZERO, channel, filter: None, edge };
         self.edges[usize::from(edge.side == Side::After)] = Some(at);
         if let Some(&time) = neighbors.get(&at) {
             self.span_ms = super::join(self.span_ms.clone(), Window { start: time, end: time, margin: 0 }.span_ms());
@@ -115,21 +129,43 @@ impl Reach {
         Self { span_ms: start..=*self.span_ms.end(), ..*self }
     }
 
-    /// Returns whether a message counts. The node may have collected others for another item.
-    pub(crate) fn has(&self, message: &Message) -> bool {
+    /// Returns the event times of which every party has all messages. They end at the far ends' edges.
+    pub(crate) fn shared_ms(&self) -> RangeInclusive<u64> {
+        let [before, after] = self.far_ends.map(|end| end.map(|it| it.at.edge.time));
+        let edges = Window { start: before.unwrap_or(0), end: after.unwrap_or(u64::MAX), margin: 0 }.span_ms();
+        let start = *self.span_ms.start().max(edges.start());
+        let end = *self.span_ms.end().min(edges.end());
+        start..=end
+    }
+
+    /// Returns whether a message counts, given whether it has the source's mapping. The node may have collected others for
+    /// another item, and the owner has messages between an edge and its neighbor that no other party gets.
+    pub(crate) fn has(&self, message: &Message, shared_ms: &RangeInclusive<u64>, has_mapping: bool) -> bool {
+        let is_neighbor = |sample: &Sample| {
+            let mut ends = self.far_ends.iter().flatten().filter(|end| end.neighbor == Some(sample.time_ms / 1_000));
+            has_mapping
+                && self.span_ms.contains(&sample.time_ms)
+                && ends.any(|end| end.at.filter.is_some_and(|filter| filter.can_use(sample, message.uses_arrival)))
+        };
         match message.samples.as_slice() {
-            [] => self.span_ms.contains(&message.time_ms),
-            samples => samples.iter().any(|sample| self.span_ms.contains(&sample.time_ms)),
+            [] => shared_ms.contains(&message.time_ms),
+            samples => samples.iter().any(|sample| shared_ms.contains(&sample.time_ms) || is_neighbor(sample)),
         }
     }
 }
 
 impl Narrowing<'_> {
     /// Returns the reach of a device in a shared window. Beyond the shared time, it ends with the nearest reading.
-    fn reach(self, offer: &Offer, share: Share, device: B256, window: Window) -> Reach {
+    fn reach(self, offer: &Offer, share: Share, source: &Source, window: Window) -> Reach {
+        let filter = reaches_far(offer.timing.marginSeconds).then(|| SourceFilter {
+            mapping: source.mappingId,
+            subject: source.subject,
+            property: source.property,
+            needs_signed_time: !source.key.is_empty(),
+        });
         let edge = |side, time| {
             let edge = Edge { side, time, margin: offer.timing.marginSeconds };
-            DeviceEdge { stream: share.stream, device, channel: None, edge }
+            DeviceEdge { stream: share.stream, device: source.device, channel: None, filter, edge }
         };
         let zone = |it: DeviceEdge| it.edge.seconds(self.neighbors.get(&it).copied());
         let earliest = window.start.saturating_sub(window.margin);
@@ -143,10 +179,10 @@ impl Narrowing<'_> {
         let next_end = offer.boundary(u16::try_from(self.period.index.saturating_add(2)).unwrap_or(u16::MAX));
         let last = share.until.min(if self.period.is_last { self.period.end } else { next_end });
         let after = (last <= latest).then(|| edge(Side::After, last));
-        let end = match after {
-            Some(it) if self.period.is_last || last == share.until => *zone(it).end(),
-            _ => latest.min(last),
-        };
+        let final_edge = after.filter(|_| self.period.is_last || last == share.until);
+        let end = final_edge.map_or_else(|| latest.min(last), |it| *zone(it).end());
+        let far_end = |at: DeviceEdge| FarEnd { at, neighbor: self.neighbors.get(&at).copied() };
+        let far_ends = [before, final_edge].map(|edge| edge.filter(|it| it.filter.is_some()).map(far_end));
 
         let span_ms = Window { start, end, margin: 0 }.span_ms();
         // An amendment gives each of its devices another time, which matters only in the period of that amendment.
@@ -156,7 +192,7 @@ impl Narrowing<'_> {
             is_extended: start < earliest || end > latest,
             ..share
         };
-        Reach { share: Some(share), span_ms, edges: [before, after] }
+        Reach { share: Some(share), span_ms, edges: [before, after], far_ends }
     }
 }
 
@@ -192,7 +228,7 @@ mod tests {
 
     #[test]
     fn a_replaced_source_is_read_only_until_its_replacement_and_the_margin() {
-        let whole = Reach { share: None, span_ms: 990_000..=2_010_999, edges: [None; 2] };
+        let whole = Reach { share: None, span_ms: 990_000..=2_010_999, edges: [None; 2], far_ends: [None; 2] };
         assert_eq!(whole.until(1_500, 10).span_ms, 990_000..=1_510_999);
         assert_eq!(whole.until(3_000, 10), whole);
         assert!(whole.until(979, 10).span_ms.is_empty());

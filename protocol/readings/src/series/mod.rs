@@ -40,6 +40,32 @@ pub fn key_id(key_type: u8, key: &[u8], mapping: B256) -> B256 {
     }
 }
 
+/// The readings of a private device that one source can use. The device's tag already fixes its key and its trust.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SourceFilter {
+    /// The ID of the mapping. A mapping that only adds properties to it counts too.
+    pub mapping: B256,
+    /// The ID of the subject, or zero for any.
+    pub subject: B256,
+    /// The ID of the property.
+    pub property: B256,
+    /// Whether the source names a key, which must have signed the time.
+    pub needs_signed_time: bool,
+}
+
+impl SourceFilter {
+    /// Returns whether the source reads this property of this subject.
+    pub fn has_channel(&self, subject: B256, property: B256) -> bool {
+        self.property == property && (self.subject == subject || self.subject.is_zero())
+    }
+
+    /// Returns whether a series takes a sample's time and value, given [`Message::uses_arrival`].
+    pub fn can_use(&self, sample: &Sample, uses_arrival: bool) -> bool {
+        let has_time = sample.time_source != TimeSource::Fallback && !(self.needs_signed_time && uses_arrival);
+        has_time && sample.value.is_some()
+    }
+}
+
 /// A committed and verified message, or a response to a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Message {

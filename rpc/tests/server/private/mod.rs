@@ -26,7 +26,7 @@ use pervade_evm_ext::{
     canonical::{CanonicalContext, interpret_block, mark_backlogs},
     private::{self as state, PrivateState},
 };
-use pervade_private_access::{MessageDates, PrivateProgress, PrivateStreams};
+use pervade_private_access::{MessageDates, NeighborQuestion, PrivateProgress, PrivateStreams};
 use pervade_private_store::{Access, Commitment, Definition, DeviceKey, DeviceMessage, Message, Scope, Span, Store};
 use pervade_rpc::{LocalCalls, RpcConfig};
 use pervade_rpc_types::{PrivateDefinition, PrivateStaging, PrivateStatus, PrivateSubmission};
@@ -75,6 +75,8 @@ impl CanonicalContext for NoBindings {
 struct Service {
     store: Store,
     progress: watch::Sender<Arc<PrivateProgress>>,
+    /// The questions of bills, each time with their last batch.
+    questions: parking_lot::Mutex<Vec<(u64, Vec<NeighborQuestion>)>>,
 }
 
 fn unsupported<T>() -> Result<T, String> {
@@ -87,6 +89,9 @@ impl PrivateStreams for Service {
     }
     fn progress(&self) -> watch::Receiver<Arc<PrivateProgress>> {
         self.progress.subscribe()
+    }
+    fn ask_for_neighbors(&self, _: B256, last_batch: u64, questions: Vec<NeighborQuestion>) {
+        self.questions.lock().push((last_batch, questions));
     }
     fn status(&self) -> Result<PrivateStatus, String> {
         unsupported()
@@ -243,7 +248,7 @@ impl Fixture {
         let open = |name| Store::open(&directory.path().join(name)).unwrap();
         let origin = open("owner");
         let store = if member == OWNER { origin.clone() } else { open("reader") };
-        let service = Arc::new(Service { store, progress: watch::Sender::default() });
+        let service = Arc::new(Service { store, progress: watch::Sender::default(), questions: Default::default() });
         let id = if is_fleet { "urn:secret:meter-{{N}}".into() } else { device_id(0) };
         let mut definition =
             Definition { secret: B256::repeat_byte(7), ..Definition::generate(owner, id, "{}".into(), is_fleet) };

@@ -66,8 +66,20 @@ pub fn run(case: &Case, rules: &'static Rules, digest: &mut Keccak256) {
 fn neighbor(at: DeviceEdge, sent: &BTreeMap<B256, Vec<Delivered>>, period: Period) -> Option<u64> {
     let messages = &sent[if at.device.is_zero() { &at.stream } else { &at.device }];
     let arrived = messages.iter().filter(|it| it.arrival <= period.end + WAITING_SECONDS);
-    let times = arrived.flat_map(|it| &it.message.values).map(|(_, sample)| sample.time_ms / 1_000);
-    times.filter(|time| at.edge.seconds(None).contains(time)).min_by_key(|time| time.abs_diff(at.edge.time))
+    let mut times = Vec::new();
+    for message in arrived.map(|it| &it.message) {
+        for (channel, sample) in &message.values {
+            let passes = at.filter.is_none_or(|filter| {
+                filter.mapping == message.provenance.mapping
+                    && filter.has_channel(channel.subject, channel.property)
+                    && filter.can_use(sample, message.uses_arrival)
+            });
+            if passes {
+                times.push(sample.time_ms / 1_000);
+            }
+        }
+    }
+    times.into_iter().filter(|time| at.edge.seconds(None).contains(time)).min_by_key(|time| time.abs_diff(at.edge.time))
 }
 
 /// Bills each period with the messages that have arrived, and hashes all that nodes state, store and exchange.

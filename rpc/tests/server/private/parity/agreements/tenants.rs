@@ -2,6 +2,7 @@
 use super::*;
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::IGovernance;
+use pervade_private_access::NeighborSearch;
 use pervade_rpc_types::{AgreementReview, FindingSeverity};
 use std::ops::RangeInclusive;
 
@@ -15,37 +16,85 @@ struct Homes {
     mapping: B256,
     /// A mapping that scales the values, so that no bill counts them.
     other_mapping: B256,
-    /// Whether the meters report with that mapping six hours before and after a move.
-    has_strays: bool,
+    /// What the first meter sends six hours before and after a move.
+    strays: Option<Strays>,
+}
+
+/// Messages that no bill can use.
+#[derive(Debug, Clone, Copy)]
+enum Strays {
+    /// A reading with [`Homes::other_mapping`].
+    Scaled,
+    /// Hundreds of messages with a mapping that has no counter.
+    Statuses,
+    /// Hundreds of readings with this mapping, which has another counter.
+    OtherCounter(B256),
+    /// Hundreds of messages with the agreed mapping, but without a value.
+    Unusable,
+}
+
+/// Defines a model with one counter, and returns a mapping for it and one that scales its values.
+async fn define_counter(fixture: &Fixture, iri: &str) -> [B256; 2] {
+    let counter = ISemantics::Property {
+        property: keccak256(iri),
+        iri: iri.into(),
+        kind: ISemantics::ValueKind::Counter,
+        unit: "1".into(),
+        exponent: 0,
+        minimum: I256::ZERO,
+        maximum: I256::MAX,
+    };
+    let model = ISemantics::defineModelCall { iri: format!("{iri}:meter"), properties: vec![counter] };
+    let mut document = json!({
+        "time": {"path": "$.at", "format": "unix-ms", "fallback": false},
+        "observations": [{"property": iri, "value": "$.value"}],
+    });
+    let mapping = ISemantics::defineMappingCall {
+        model: keccak256(&model.abi_encode()[4..]),
+        format: ISemantics::Format::Json,
+        program: document.to_string().into_bytes().into(),
+    };
+    fixture.send_as(&signer(), SEMANTICS_ADDRESS, &model).await;
+    fixture.send_as(&signer(), SEMANTICS_ADDRESS, &mapping).await;
+    document["observations"][0]["scale"] = json!(10);
+    let scaled = fixture.define_mapping_of(mapping.model, &document.to_string()).await;
+    [keccak256(&mapping.abi_encode()[4..]), scaled]
 }
 
 impl Homes {
     async fn new(path: usize, change: fn(&mut NetworkParams)) -> Self {
         let market = Market::on_network(FUTURE, change).await;
-        let counter = ISemantics::Property {
-            property: keccak256("urn:energy"),
-            iri: "urn:energy".into(),
-            kind: ISemantics::ValueKind::Counter,
-            unit: "1".into(),
-            exponent: 0,
-            minimum: I256::ZERO,
-            maximum: I256::MAX,
-        };
-        let model = ISemantics::defineModelCall { iri: "urn:meter".into(), properties: vec![counter] };
-        let mut document = json!({
-            "time": {"path": "$.at", "format": "unix-ms", "fallback": false},
-            "observations": [{"property": "urn:energy", "value": "$.value"}],
-        });
-        let mapping = ISemantics::defineMappingCall {
-            model: keccak256(&model.abi_encode()[4..]),
-            format: ISemantics::Format::Json,
-            program: document.to_string().into_bytes().into(),
-        };
-        market.fixture.send_as(&signer(), SEMANTICS_ADDRESS, &model).await;
-        market.fixture.send_as(&signer(), SEMANTICS_ADDRESS, &mapping).await;
-        document["observations"][0]["scale"] = json!(10);
-        let other_mapping = market.fixture.define_mapping_of(mapping.model, &document.to_string()).await;
-        Self { market, path, mapping: keccak256(&mapping.abi_encode()[4..]), other_mapping, has_strays: false }
+        let [mapping, other_mapping] = define_counter(&market.fixture, "urn:energy").await;
+        Self { market, path, mapping, other_mapping, strays: None }
+    }
+
+    /// Commits hundreds of messages of a private meter, from this moment.
+    async fn flood(&mut self, mapping: B256, payload: &Value) {
+        let time_ms = self.market.fixture.now_ms();
+        let payload = payload.to_string().into_bytes().into();
+        let message = Message { time_ms, mapping, payload, ..Message::default() };
+        let messages = (0..200).map(|_| DeviceMessage { device_id: device_id(1), message: message.clone() });
+        self.market.fixture.commit_messages(messages.collect(), MessageDates::date).await;
+    }
+
+    /// Waits until an hour, and lets the first meter send its strays.
+    async fn send_strays(&mut self, hour: u64) {
+        let Some(strays) = self.strays else { return };
+        self.market.wait_until(hour * 60);
+        let at = (FUTURE + hour * HOUR) * 1_000;
+        match strays {
+            Strays::Scaled => {
+                let agreed = std::mem::replace(&mut self.mapping, self.other_mapping);
+                self.report([(1, hour, 2 * hour)]).await;
+                self.mapping = agreed;
+            }
+            Strays::Statuses => {
+                let mapping = self.market.fixture.mapping;
+                self.flood(mapping, &json!({"t": 1, "tAt": at, "h": 1, "hAt": at})).await;
+            }
+            Strays::OtherCounter(mapping) => self.flood(mapping, &json!({"at": at, "value": 1})).await,
+            Strays::Unusable => self.flood(self.mapping, &json!({"at": at})).await,
+        }
     }
 
     /// Commits readings, each as a device, an hour and a value.
@@ -103,12 +152,8 @@ async fn bills_of_a_move(mut homes: Homes, devices: &[u32], waits: bool) -> [i12
 
     homes.market.wait_until(102 * 60);
     homes.report(readings(6..=102, 0)).await;
-    if homes.has_strays {
-        homes.market.wait_until(252 * 60);
-        let agreed = std::mem::replace(&mut homes.mapping, homes.other_mapping);
-        homes.report(readings(240..=240, 0).chain(readings(252..=252, 0))).await;
-        homes.mapping = agreed;
-    }
+    homes.send_strays(240).await;
+    homes.send_strays(252).await;
     homes.market.wait_until(380 * 60);
     // The move is in hour 246, and the ruling time is 30 days.
     assert_eq!([380, 246 + 30 * 24].map(lacks_final_reading), [waits, false]);
@@ -154,9 +199,102 @@ async fn two_tenants_pay_for_what_a_silent_public_meter_has_counted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_public_reading_with_another_mapping_does_not_stand_for_the_nearest_one() {
-    let homes = Homes { has_strays: true, ..Homes::new(PUBLIC, |_| ()).await };
+    let homes = Homes { strays: Some(Strays::Scaled), ..Homes::new(PUBLIC, |_| ()).await };
     // These are the amounts of `check_move`, which is the control without such readings.
     assert_eq!(bills_of_a_move(homes, &[1], true).await, [100 * (192 + 144); 2]);
+}
+
+/// Checks that a private meter's bills have the amounts of [`check_move`], which is the control without strays.
+async fn check_strays(homes: Homes, strays: Strays) {
+    let homes = Homes { strays: Some(strays), ..homes };
+    assert_eq!(bills_of_a_move(homes, &[1], true).await, [100 * (192 + 144); 2], "{strays:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_bills_of_a_move_add_up_across_status_messages() {
+    check_strays(Homes::new(PRIVATE, |_| ()).await, Strays::Statuses).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_bills_of_a_move_add_up_across_another_counter() {
+    let homes = Homes::new(PRIVATE, |_| ()).await;
+    let [mapping, _] = define_counter(&homes.market.fixture, "urn:water").await;
+    check_strays(homes, Strays::OtherCounter(mapping)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_bills_of_a_move_add_up_across_hundreds_of_messages_without_a_usable_counter() {
+    check_strays(Homes::new(PRIVATE, |_| ()).await, Strays::Unusable).await;
+}
+
+/// Does what the nodes do with the questions that the reader's bills have asked.
+fn answer_questions(fixture: &Fixture) {
+    let stream = fixture.stream;
+    let store = &fixture.service.store;
+    let domain = fixture.node.spec.signing_domain();
+    let now = fixture.now_ms() / 1_000;
+    let mut state = fixture.state();
+    let asked = std::mem::take(&mut *fixture.service.questions.lock());
+    for (last_batch, questions) in asked {
+        let mut owner = NeighborSearch::new(&fixture.origin, stream, domain, now);
+        let mut reader = NeighborSearch::new(store, stream, domain, now);
+        owner.batches = 0..=last_batch;
+        reader.batches = 0..=last_batch;
+
+        let response = owner.answer::<AgreementError>(&mut state, &questions).unwrap();
+        let scope = Scope::Devices(questions.iter().map(|it| it.device).collect());
+        for (number, bytes) in &response.batches {
+            let commitment = Commitment::from(&state.batch(stream, *number).unwrap().unwrap());
+            store.import_any(stream, &commitment, &scope, bytes).unwrap();
+        }
+        let accepted = reader.accept::<AgreementError>(&mut state, &questions, &response.answers).unwrap();
+        store.add_answers(stream, &accepted).unwrap();
+    }
+}
+
+/// Returns a member's node and an agreement from hour 4 to hour 6. The meter reports the number of the hour in the hours
+/// 1, 2, 5, 8 and 9, and nothing usable in the hours 3 and 7.
+async fn with_a_noisy_meter(member: u32) -> (Market, u64) {
+    let mut market = Market::new(member, FUTURE).await;
+    let [mapping, other_mapping] = define_counter(&market.fixture, "urn:energy").await;
+    market.fixture.mapping = mapping;
+    market.change_item = |item| item.sources[0].property = keccak256("urn:energy");
+    let tag = market.fixture.tag(1);
+    let change = |offer: &mut pervade_contracts::agreements::Offer| {
+        offer.streams[0].device = tag;
+        offer.timing.boundaries = vec![FUTURE + 4 * HOUR, FUTURE + 6 * HOUR];
+        offer.timing.marginSeconds = 86_400;
+    };
+    let id = market.agree(PRIVATE, &[1], change).await;
+
+    let mut homes = Homes { market, path: PRIVATE, mapping, other_mapping, strays: Some(Strays::Unusable) };
+    homes.market.wait_until(2 * 60);
+    homes.report([(1, 1, 1), (1, 2, 2)]).await;
+    homes.send_strays(3).await;
+    homes.market.wait_until(5 * 60);
+    homes.report([(1, 5, 5)]).await;
+    homes.send_strays(7).await;
+    homes.market.wait_until(9 * 60);
+    homes.report([(1, 8, 8), (1, 9, 9)]).await;
+    (homes.market, id)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_customer_computes_the_owners_bill_without_the_messages_before_its_neighbors() {
+    let (owner, id) = with_a_noisy_meter(OWNER).await;
+    let expected = owner.evaluate(id, Default::default()).unwrap().statement.bills;
+
+    let (customer, id) = with_a_noisy_meter(READER).await;
+    let unanswered = customer.evaluate(id, Default::default());
+    assert!(matches!(unanswered, Err(AgreementError::NoBatches { .. })), "{unanswered:?}");
+    answer_questions(&customer.fixture);
+    assert_eq!(customer.evaluate(id, Default::default()).unwrap().statement.bills, expected);
+
+    let fixture = &customer.fixture;
+    let query = pervade_private_store::DeviceQuery::new(fixture.tag(1));
+    let held = fixture.service.store.device_messages(fixture.stream, &query).unwrap().messages;
+    let hours = Vec::from_iter(held.iter().map(|it| (it.span.first_ms / 1_000 - FUTURE) / HOUR));
+    assert_eq!(hours, [2, 5, 8]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
