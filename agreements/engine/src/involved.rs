@@ -6,8 +6,9 @@ use crate::{
 };
 use alloy_primitives::B256;
 use alloy_sol_types::SolEvent;
-use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements::Involved};
+use pervade_contracts::agreements::{AGREEMENTS_ADDRESS, IAgreements::Involved, Offer, SharedStream};
 use pervade_evm_ext::things;
+use pervade_history::private::latest_state;
 use pervade_storage::LogFilter;
 use std::collections::BTreeSet;
 
@@ -18,6 +19,20 @@ pub(crate) fn names_of(engine: &Agreements, has_private_role: bool, device: B256
         engine.stores.private.as_ref().filter(|_| has_private_role).and_then(|it| it.store().stream_of(device));
     let fleet = things::fleet_of(engine.spec(), &view, view.number(), device)?;
     Ok([Some(device), fleet, stream].into_iter().flatten().collect())
+}
+
+/// Returns the entries of an offer on chain, with one for each device of its lists.
+pub(crate) fn shares(engine: &Agreements, offer: &Offer) -> Result<Vec<SharedStream>> {
+    let mut all = Vec::new();
+    for shared in &offer.streams {
+        if shared.is_list() {
+            let devices = latest_state(&engine.stores).listed_devices(shared.stream, shared.device, None)?;
+            all.extend(devices.iter().map(|it| shared.for_listed(it)));
+        } else {
+            all.push(shared.clone());
+        }
+    }
+    Ok(all)
 }
 
 /// Returns the agreements whose offers or proposed amendments list one of some names, in the latest `blocks_max`

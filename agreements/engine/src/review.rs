@@ -3,7 +3,7 @@ use crate::{
     Agreement, Agreements, Viewer,
     amendments::{backdates_vat, check_stand_in, rebilled_time},
     consent, corrections,
-    details::if_known,
+    details::{devices, if_known},
     edges,
     error::{AgreementError, Deadline, Result, invalid},
     invoicing::Invoicing,
@@ -16,6 +16,7 @@ use crate::{
     retention,
     signing::{accepting, awaited_by_draft, consenting, needed_consents, reviewed},
     stake::Stake,
+    table::{Candidates, Hint, Wanted},
     takeovers,
 };
 use alloy_primitives::{Address, B256};
@@ -40,8 +41,10 @@ use std::{collections::BTreeSet, time::Instant};
 
 /// The most bytes of the items of other agreements that a review compares.
 const CONCURRENT_BYTES_MAX: usize = 128 << 20;
-/// The most agreements on the same fleet that the supplier's search reads for a shipment. A truck can carry several loads,
-/// so only the customer's search must be complete. A carrier would otherwise read all of its shipments for each new one.
+/// The most agreements with a stale row that a review reads in turn. With more, the logs narrow them down.
+const STALE_READ_MAX: usize = 64;
+/// The most agreements on the same fleet that the supplier's search of the logs covers for a shipment. A truck can carry
+/// several loads, so only the customer's search must be complete.
 const SHIPMENTS_SEARCHED_MAX: usize = 64;
 
 pub(crate) fn sections(
@@ -212,9 +215,10 @@ pub(crate) fn examine(
 
     registry.learn_devices(offer, annex);
     let mut search = Search::new(registry, offer, agreement);
-    let is_search_complete = protected != offer.customer || search.add_customers()?;
     let is_party = [offer.supplier, offer.customer].contains(&protected);
-    let is_supplier_search_complete = !is_party || search.add_suppliers()?;
+    let has_indexed = is_party && search.add_indexed(annex, protected)?;
+    let is_search_complete = protected != offer.customer || (has_indexed && search.add_customers()?);
+    let is_supplier_search_complete = !is_party || (has_indexed && search.add_suppliers()?);
     let proposal = Proposal {
         offer,
         annex,
@@ -236,9 +240,8 @@ pub(crate) fn examine(
         .deadline
         .run(terms, |terms| review::review(registry, Proposal { terms, ..proposal }, protected, overrides))??;
     add_own_findings(engine, proposal, &mut review, overrides)?;
-    let agreed = replaced.map_or(0, |it| it.annex.items.len());
     if (is_party || engine.owners(offer)?.contains(&account))
-        && let Some(message) = takeovers::problem_of_items(registry, offer, annex, terms, agreed, &search.successors)?
+        && let Some(message) = takeovers::problem_of_items(registry, proposal, agreement.map(|it| it.id))?
     {
         add_finding(&mut review, takeovers::CODE, message, overrides);
     }
@@ -357,15 +360,24 @@ fn take_newest(ids: &mut Vec<u64>, room: &mut usize) -> Vec<u64> {
     newest
 }
 
+/// Returns the end of one in some parts of a call's time. The rehearsal needs the rest.
+fn part_of_call(engine: &Agreements, parts: u32) -> Deadline {
+    Deadline(Instant::now().checked_add(engine.stores.call_time_max / parts))
+}
+
 /// A search for the other agreements that can bill the same devices as an offer.
+///
+/// The table of agreements names them. Only those without a current row are searched for in the logs.
 struct Search<'a> {
     registry: &'a Registry<'a>,
     offer: &'a Offer,
     /// The agreements that are already examined, and the offer's own.
     seen: BTreeSet<u64>,
     found: Vec<Concurrent>,
-    /// The agreements that can bill the same meters next, whoever their parties are.
-    successors: takeovers::Successors,
+    /// The agreements that the table can neither name nor rule out.
+    unindexed: BTreeSet<u64>,
+    /// The end of the time for the table's agreements and the customer's.
+    deadline: Deadline,
     /// The size of the items of all that are found.
     bytes: usize,
 }
@@ -373,38 +385,70 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     fn new(registry: &'a Registry<'a>, offer: &'a Offer, own: Option<&Agreement>) -> Self {
         let seen = own.map(|it| it.id).into_iter().collect();
-        Self { registry, offer, seen, found: Vec::new(), successors: takeovers::Successors::new(), bytes: 0 }
+        let deadline = part_of_call(registry.engine, 2);
+        Self { registry, offer, seen, found: Vec::new(), unindexed: BTreeSet::new(), deadline, bytes: 0 }
     }
 
-    /// Finds the agreements of the customer. Returns false if some may be missing.
+    /// Finds the agreements that the table names, for the review of one party. Returns false if some may be missing.
+    fn add_indexed(&mut self, annex: &Annex, party: Address) -> Result<bool> {
+        let engine = self.registry.engine;
+        let offer = self.offer;
+        let deadline = self.deadline;
+        let mut wanted = Wanted::new(self.registry.has_private_role, offer.boundary(0)..=offer.end());
+        wanted.limit_to(offer.supplier, offer.customer);
+        for (source, _) in review::paid_sources(offer, annex, offer.end()) {
+            review::identities(source).for_each(|it| wanted.add_device(it));
+        }
+        // Items that the client cannot read can bill any device, whichever ones their offer names.
+        if party == offer.customer {
+            wanted.add_hint(Hint::Customer(party));
+        } else {
+            devices(offer).into_iter().for_each(|it| wanted.add_hint(Hint::CustomerOn(offer.customer, it)));
+        }
+
+        let mut candidates = Candidates::find(engine, &wanted)?;
+        if candidates.stale.len() <= STALE_READ_MAX && !has_finished(candidates.read_stale(engine, &wanted, deadline))?
+        {
+            return Ok(false);
+        }
+        let Candidates { matching, stale, missing, .. } = candidates;
+        self.unindexed = stale.into_iter().chain(missing).collect();
+        has_finished(self.add_all(&Head::new(engine)?, matching.into_iter().rev().collect(), deadline))
+    }
+
+    /// Finds the unindexed agreements of the customer. Returns false if some may be missing.
     fn add_customers(&mut self) -> Result<bool> {
+        if self.unindexed.is_empty() {
+            return Ok(true);
+        }
         let head = Head::new(self.registry.engine)?;
-        let deadline = self.part_of_call(2);
-        has_finished(overlapping_ids(&head, self.offer, deadline).and_then(|ids| self.add_all(&head, ids, deadline)))
+        let deadline = self.deadline;
+        let ids = overlapping_ids(&head, self.offer, deadline);
+        has_finished(ids.and_then(|ids| self.add_unindexed(&head, ids, deadline)))
     }
 
-    /// Finds the agreements of the supplier on the same devices, newest first. Returns false if some may be missing.
+    /// Finds the unindexed agreements of the supplier on the same fleets, newest first. Returns false if some may be missing.
     fn add_suppliers(&mut self) -> Result<bool> {
         let engine = self.registry.engine;
         let offer = self.offer;
-        let names = Vec::from_iter(offer.things.iter().copied().chain(offer.streams.iter().map(|it| it.stream)));
-        if names.is_empty() {
+        let names = Vec::from_iter(devices(offer));
+        if names.is_empty() || self.unindexed.is_empty() {
             return Ok(true);
         }
         let head = Head::new(engine)?;
-        let deadline = self.part_of_call(4);
+        let deadline = part_of_call(engine, 4);
         let is_shipment = templates::by_code_hash(offer.termsHash).is_some_and(|it| it.name == "cold-chain");
         let mut room = if is_shipment { SHIPMENTS_SEARCHED_MAX } else { usize::MAX };
         has_finished(visit_involving(engine, &names, usize::MAX, deadline, &mut |mut ids| {
             let newest = take_newest(&mut ids, &mut room);
-            self.add_all(&head, newest, deadline)?;
+            self.add_unindexed(&head, newest, deadline)?;
             if ids.is_empty() { Ok(()) } else { Err(AgreementError::Timeout) }
         }))
     }
 
-    /// Returns the end of one in some parts of a call's time. The rehearsal needs the rest.
-    fn part_of_call(&self, parts: u32) -> Deadline {
-        Deadline(Instant::now().checked_add(self.registry.engine.stores.call_time_max / parts))
+    fn add_unindexed(&mut self, head: &Head<'_>, mut ids: Vec<u64>, deadline: Deadline) -> Result<()> {
+        ids.retain(|id| self.unindexed.contains(id));
+        self.add_all(head, ids, deadline)
     }
 
     /// Keeps those of some agreements that share a party and some time with the offer, and that their customer has signed.
@@ -421,9 +465,6 @@ impl<'a> Search<'a> {
                 Err(AgreementError::Unknown { .. }) => continue,
                 other => other?,
             };
-            if takeovers::is_successor(offer, &other) {
-                self.successors.insert(id, other.offer.clone());
-            }
             // Any stranger can make the supplier an offer for the same meter, which means nothing until it is accepted.
             let is_suppliers = other.offer.supplier == offer.supplier && other.state.supplierPeriods > 0;
             let is_related = other.offer.customer == offer.customer || is_suppliers;

@@ -1,24 +1,26 @@
 //! Objects to an offer whose first bill may lack a meter's last reading before the start.
 //!
 //! The previous tenant's bill has that reading however old it is, so both could charge for the same units. A meter passes
-//! only if the node shows one of these, none of which depends on the items of another agreement:
+//! only if the node shows one of these:
 //!
 //! - It has a reading within the reach of the start.
 //! - It has no earlier reading either. A public one counts only with the mapping, trust level and key of its source.
-//! - It still reports, the start is far ahead, and no agreement on chain can bill it until then.
+//! - It still reports or has yet to, the start is far ahead, and no agreement on chain can bill it until then.
 //!
-//! The previous tenant can also sign last. That review then objects if the next agreement's first bill may lack the reading.
+//! The previous tenant can also sign or extend its agreement last. That review then objects if the next agreement's first
+//! bill may lack the reading. It must be able to find that agreement, so the third case needs a meter that all can see.
 //!
 //! Only the node of its owner's member has all readings of a private meter, so no other node judges them.
 use crate::{
     Agreement, Agreements,
     error::{AgreementError, Deadline, Result},
     evaluator::Evaluator,
-    involved::{involving, names_of},
+    involved::shares,
     names::device_id,
     public,
     record::{Head, terms},
     registry::Registry,
+    table::{Candidates, Hint, Wanted},
 };
 use alloy_primitives::B256;
 use pervade_billing::{
@@ -27,15 +29,19 @@ use pervade_billing::{
 };
 use pervade_contracts::{
     Rules,
-    agreements::{Annex, Offer, Phase, SharedStream, THINGS_MAX},
-    private::{DAY_SECONDS, Edge, Side, reaches_far},
+    agreements::{Annex, Offer, Phase, Source, THINGS_MAX},
+    private::{DAY_SECONDS, Edge, NEIGHBOR_SECONDS_MAX, Side, reaches_far},
 };
 use pervade_history::{HistoryError, private::latest_state};
-use pervade_terms::{parameters::Schema, templates};
+use pervade_rpc_types::AgreementStatus;
+use pervade_terms::{
+    parameters::Schema,
+    review::{Proposal, paid_sources},
+    templates,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
-    sync::Arc,
+    ops::{Range, RangeInclusive},
     time::Instant,
 };
 
@@ -55,53 +61,75 @@ struct Meter {
     channel: Option<Channel>,
 }
 
+impl Meter {
+    fn of(offer: &Offer, source: &Source) -> Self {
+        let is_private = offer.streams.iter().any(|it| it.may_share(source));
+        Self { thing: source.thing, device: source.device, channel: (!is_private).then(|| Channel::of(source)) }
+    }
+
+    /// Returns the device's tag, or else its thing.
+    fn name(self) -> B256 {
+        if self.device.is_zero() { self.thing } else { self.device }
+    }
+}
+
 /// Meters by the Unix second from which they are billed.
 type Meters = BTreeMap<u64, Vec<Meter>>;
 
-/// The offers of the agreements for which [`is_successor`] holds, by their IDs.
-pub(crate) type Successors = BTreeMap<u64, Arc<Offer>>;
+/// The Unix seconds from the first to the last time that an agreement bills each meter.
+type Times = BTreeMap<Meter, Range<u64>>;
 
-/// Returns whether a signed agreement starts after an offer, and its first bill looks back into the offer's time.
-pub(crate) fn is_successor(offer: &Offer, other: &Agreement) -> bool {
-    let next: &Offer = &other.offer;
-    let start = next.boundary(0);
-    other.state.phase == Phase::Active
-        && offer.boundary(0) < start
-        && start.saturating_sub(reach_of(next)) <= offer.end()
-        && divides_at_start(next, other.rules)
+/// What a first offer or an amendment changes.
+struct Change {
+    /// The ID of its agreement, unless it is a draft of a first offer.
+    agreement: Option<u64>,
+    /// The meters that it starts to bill.
+    starting: Meters,
+    /// The times without it.
+    old: Times,
+    /// The times with it.
+    new: Times,
 }
 
-/// Returns the objection to the items of an offer. The first `agreed` are in force already.
+/// Some meters that another agreement can bill.
+struct Neighbor {
+    id: u64,
+    meters: Vec<Meter>,
+    /// The Unix seconds in which it can bill them.
+    time: Range<u64>,
+    /// The seconds for which its first bill looks back, if that bill divides an increase.
+    reach: Option<u64>,
+}
+
+/// Returns the objection to the items of an offer or an amendment, given the ID of its agreement.
 pub(crate) fn problem_of_items(
     registry: &Registry<'_>,
-    offer: &Offer,
-    annex: &Annex,
-    terms: &Terms,
-    agreed: usize,
-    successors: &Successors,
+    proposal: Proposal<'_>,
+    agreement: Option<u64>,
 ) -> Result<Option<String>> {
+    let Proposal { offer, annex, terms, end, replaced, .. } = proposal;
     let Some(build) = templates::by_code_hash(offer.termsHash).filter(|_| divides_at_start(offer, terms.rules()))
     else {
         return Ok(None);
     };
     let schema = Schema::of_template(build)?;
-    let mut meters = Meters::new();
+    let mut starting = Meters::new();
     // Most items have the same parameters.
     let mut registers = BTreeMap::new();
-    for item in annex.items.iter().skip(agreed) {
+    for item in annex.items.iter().skip(replaced.map_or(0, |it| it.annex.items.len())) {
         registry.deadline.check()?;
         let count = *registers.entry(&item.parameters[..]).or_insert_with(|| schema.register_count(&item.parameters));
         for source in item.sources.iter().take(count) {
-            let is_private = offer.streams.iter().any(|it| it.may_share(source));
-            let channel = (!is_private).then(|| Channel::of(source));
-            let meter = Meter { thing: source.thing, device: source.device, channel };
-            meters.entry(offer.boundary(0).max(item.from)).or_default().push(meter);
+            starting.entry(offer.boundary(0).max(item.from)).or_default().push(Meter::of(offer, source));
         }
     }
-    problem(registry, offer, annex, terms, meters, successors)
+
+    let old = replaced.map(|it| joined(times_of_items(it.offer, it.annex, it.end))).unwrap_or_default();
+    let new = joined(times_of_items(offer, annex, end));
+    problem(registry, offer, annex, terms, Change { agreement, starting, old, new })
 }
 
-/// Returns the objection to the private devices that an offer newly shares, for an owner that does not get the items.
+/// Returns the objection to the private devices that an offer shares, for an owner that does not get the items.
 pub(crate) fn problem_of_shares(
     registry: &Registry<'_>,
     agreement: &Agreement,
@@ -116,16 +144,44 @@ pub(crate) fn problem_of_shares(
         return Ok(None);
     }
 
-    let mut agreed = BTreeSet::new();
+    let mut old = Times::new();
     if let Some(replaced) = agreement.offer_with(offer.amendment.replaces) {
-        agreed.extend(shares(engine, replaced)?.iter().map(|it| (it.stream, it.device)));
+        // Another end also lifts a notice.
+        let end =
+            if offer.end() == replaced.end() { offer.end() } else { replaced.boundary(agreement.state.maxPeriods) };
+        old = joined(times_of_shares(engine, replaced, end)?);
     }
-    let mut meters = Meters::new();
-    for shared in shares(engine, offer)?.iter().filter(|it| !agreed.contains(&(it.stream, it.device))) {
+    let new = joined(times_of_shares(engine, offer, offer.end())?);
+    let mut starting = Meters::new();
+    for (meter, time) in new.iter().filter(|(meter, _)| !old.contains_key(*meter)) {
+        starting.entry(time.start).or_default().push(*meter);
+    }
+    problem(registry, offer, &Annex::default(), &terms, Change { agreement: Some(agreement.id), starting, old, new })
+}
+
+/// Returns when some items bill their meters, in an agreement that ends at the Unix second `end`.
+fn times_of_items(offer: &Offer, annex: &Annex, end: u64) -> Vec<(Meter, Range<u64>)> {
+    paid_sources(offer, annex, end).into_iter().map(|(source, time)| (Meter::of(offer, source), time)).collect()
+}
+
+/// Returns when an offer on chain shares its private devices and streams, if it ends at the Unix second `end`.
+fn times_of_shares(engine: &Agreements, offer: &Offer, end: u64) -> Result<Vec<(Meter, Range<u64>)>> {
+    let mut all = Vec::new();
+    for shared in shares(engine, offer)? {
         let meter = Meter { thing: shared.stream, device: shared.device, channel: None };
-        meters.entry(offer.boundary(0).max(shared.from)).or_default().push(meter);
+        let until = if shared.until == 0 { end } else { shared.until.min(end) };
+        all.push((meter, offer.boundary(0).max(shared.from)..until));
     }
-    problem(registry, offer, &Annex::default(), &terms, meters, &Successors::new())
+    Ok(all)
+}
+
+fn joined(all: Vec<(Meter, Range<u64>)>) -> Times {
+    let mut times = Times::new();
+    for (meter, time) in all {
+        let known = times.entry(meter).or_insert_with(|| time.clone());
+        *known = known.start.min(time.start)..known.end.max(time.end);
+    }
+    times
 }
 
 fn is_metered(offer: &Offer) -> bool {
@@ -142,44 +198,24 @@ fn reach_of(offer: &Offer) -> u64 {
     Edge { side: Side::Before, time: 0, margin: offer.timing.marginSeconds }.reach()
 }
 
-/// Returns the entries of an offer on chain, with one for each device of its lists.
-fn shares(engine: &Agreements, offer: &Offer) -> Result<Vec<SharedStream>> {
-    let mut all = Vec::new();
-    for shared in &offer.streams {
-        if shared.is_list() {
-            let devices = latest_state(&engine.stores).listed_devices(shared.stream, shared.device, None)?;
-            all.extend(devices.iter().map(|it| shared.for_listed(it)));
-        } else {
-            all.push(shared.clone());
-        }
-    }
-    Ok(all)
-}
-
 fn problem(
     registry: &Registry<'_>,
     offer: &Offer,
     annex: &Annex,
     terms: &Terms,
-    meters: Meters,
-    successors: &Successors,
+    change: Change,
 ) -> Result<Option<String>> {
     let engine = registry.engine;
-    let reach = reach_of(offer);
-    let days = reach / DAY_SECONDS;
+    let days = reach_of(offer) / DAY_SECONDS;
     // The rest of the review needs time too.
     let deadline = Deadline(Instant::now().checked_add(engine.stores.call_time_max / 4));
     let evaluator = Evaluator { deadline, ..Evaluator::new(engine, offer, annex, terms, true)? };
+    let check = Check { evaluator: &evaluator, has_private_role: registry.has_private_role, change };
 
-    let name_of = |meter: Meter| {
-        device_id(engine, registry.has_private_role, if meter.device.is_zero() { meter.thing } else { meter.device })
-    };
-
-    let all = BTreeSet::from_iter(meters.values().flatten().copied());
-    match first_distant(&evaluator, registry.has_private_role, meters, reach) {
+    match check.first_distant() {
         Ok(None) => {}
         Ok(Some(meter)) => {
-            let name = name_of(meter)?;
+            let name = device_id(engine, registry.has_private_role, meter.name())?;
             return Ok(Some(format!(
                 "The meter {name} has no reading from the last {days} days before the start, so a previous agreement \
                  could bill the same units. Sign once the meter has reported in those days, or set a `margin` that \
@@ -189,22 +225,19 @@ fn problem(
         Err(error) => return unfinished(error, days).map(Some),
     }
 
-    for (id, next) in successors {
-        let days = reach_of(next) / DAY_SECONDS;
-        match first_distant_for_successor(&evaluator, registry.has_private_role, &all, next) {
-            Ok(None) => {}
-            Ok(Some(meter)) => {
-                let name = name_of(meter)?;
-                return Ok(Some(format!(
-                    "Agreement {id} bills the meter {name} next, and has no reading from the last {days} days before \
-                     its start, so both could bill the same units. Sign once the meter has reported in those days, or \
-                     replace agreement {id} with one whose `margin` reaches back to the meter's last reading."
-                )));
-            }
-            Err(error) => return unfinished(error, days).map(Some),
+    match check.first_distant_for_successor() {
+        Ok(None) => Ok(None),
+        Ok(Some((meter, Neighbor { id, reach, .. }))) => {
+            let name = device_id(engine, registry.has_private_role, meter.name())?;
+            let days = reach.unwrap_or_default() / DAY_SECONDS;
+            Ok(Some(format!(
+                "Agreement {id} can bill the meter {name} next, and has no reading from the last {days} days before \
+                 its start, so both could bill the same units. Sign once the meter has reported in those days, or \
+                 replace agreement {id} with one whose `margin` reaches back to the meter's last reading."
+            )))
         }
+        Err(error) => unfinished(error, days).map(Some),
     }
-    Ok(None)
 }
 
 /// Returns the objection for a search that has lacked time, blocks or a role. Any other error fails the review.
@@ -229,56 +262,176 @@ fn check_role(has_private_role: bool, meters: &[Meter]) -> Result<()> {
     Ok(())
 }
 
-/// Returns a meter that does not pass, given the seconds for which a first bill looks back.
-fn first_distant(
-    evaluator: &Evaluator<'_>,
+/// The check of a change for one client.
+struct Check<'a, 'b> {
+    evaluator: &'a Evaluator<'b>,
     has_private_role: bool,
-    meters: Meters,
-    reach: u64,
-) -> Result<Option<Meter>> {
-    let now = evaluator.engine.storage().head().header().timestamp;
-    for (start, meters) in meters {
-        let earliest = start.saturating_sub(reach);
-        let latest = start.min(now);
-        let meters = older_than(evaluator, meters, earliest)?;
-        check_role(has_private_role, &meters)?;
-
-        let (_, distant) = split_by_reading(evaluator, meters, earliest..=latest)?;
-        let (reporting, silent) = split_by_reading(evaluator, distant, latest.saturating_sub(RECENT_SECONDS)..=latest)?;
-        let (fallen_silent, _) = split_by_reading(evaluator, silent, 0..=latest)?;
-        if let Some(meter) = fallen_silent.first() {
-            return Ok(Some(*meter));
-        }
-        if let Some(meter) = first_billed(evaluator, &reporting, &(earliest..=start.saturating_sub(1)))? {
-            return Ok(Some(meter));
-        }
-    }
-    Ok(None)
+    change: Change,
 }
 
-/// Returns one of some meters whose last reading may be beyond the reach of the first bill of `next`.
-fn first_distant_for_successor(
-    evaluator: &Evaluator<'_>,
-    has_private_role: bool,
-    meters: &BTreeSet<Meter>,
-    next: &Offer,
-) -> Result<Option<Meter>> {
-    evaluator.deadline.check()?;
-    let now = evaluator.engine.storage().head().header().timestamp;
-    let start = next.boundary(0);
-    let earliest = start.saturating_sub(reach_of(next));
-    let latest = start.min(now);
-    let meters = named_by(evaluator.engine, next, meters)?;
-    // Any meter can still fall silent before the reach begins.
-    if now < earliest || meters.is_empty() {
-        return Ok(meters.first().copied());
+impl Check<'_, '_> {
+    /// Returns a starting meter that does not pass.
+    fn first_distant(&self) -> Result<Option<Meter>> {
+        let evaluator = self.evaluator;
+        let offer = evaluator.offer;
+        let now = evaluator.engine.storage().head().header().timestamp;
+        for (&start, meters) in &self.change.starting {
+            let earliest = start.saturating_sub(reach_of(offer));
+            let latest = start.min(now);
+            let meters = older_than(evaluator, meters.clone(), earliest)?;
+            check_role(self.has_private_role, &meters)?;
+
+            let (_, distant) = split_by_reading(evaluator, meters, earliest..=latest)?;
+            let recent = latest.saturating_sub(RECENT_SECONDS)..=latest;
+            let (mut at_risk, silent) = split_by_reading(evaluator, distant, recent)?;
+            let (fallen_silent, unheard) = split_by_reading(evaluator, silent, 0..=latest)?;
+            if let Some(meter) = fallen_silent.first() {
+                return Ok(Some(*meter));
+            }
+            // A new meter can still report and fall silent before the reach begins.
+            if now < earliest {
+                at_risk.extend(unheard);
+            }
+
+            // Without the items, a later review sees only the public things that the offer lists, and only its start.
+            let is_hidden = |it: &&Meter| {
+                let is_listed = start == offer.boundary(0) && offer.things.contains(&it.thing);
+                it.channel.is_some() && !offer.is_public() && !is_listed
+            };
+            if let Some(meter) = at_risk.iter().find(is_hidden) {
+                return Ok(Some(*meter));
+            }
+            let seconds = earliest..=start.saturating_sub(1);
+            let previous = self.neighbors(&BTreeSet::from_iter(at_risk), &seconds, Side::Before)?;
+            if let Some(meter) = previous.iter().find_map(|it| it.meters.first()) {
+                return Ok(Some(*meter));
+            }
+        }
+        Ok(None)
     }
 
-    let meters = older_than(evaluator, meters, earliest)?;
-    check_role(has_private_role, &meters)?;
-    let (_, distant) = split_by_reading(evaluator, meters, earliest..=latest)?;
-    let (fallen_silent, _) = split_by_reading(evaluator, distant, 0..=latest)?;
-    Ok(fallen_silent.first().copied())
+    /// Returns a meter that the change bills into the reach of another agreement's first bill, which may lack its last reading.
+    fn first_distant_for_successor(&self) -> Result<Option<(Meter, Neighbor)>> {
+        let evaluator = self.evaluator;
+        let Change { old, new, .. } = &self.change;
+        let now = evaluator.engine.storage().head().header().timestamp;
+        let ended_before = |meter: &Meter, time: u64| old.get(meter).is_none_or(|it| it.end < time);
+        let longer = new.iter().filter(|(meter, time)| ended_before(meter, time.end)).map(|(meter, _)| *meter);
+        let later = evaluator.offer.boundary(0).saturating_add(1)..=u64::MAX;
+
+        for next in self.neighbors(&BTreeSet::from_iter(longer), &later, Side::After)? {
+            evaluator.deadline.check()?;
+            let Some(reach) = next.reach else { continue };
+            let start = next.time.start;
+            let earliest = start.saturating_sub(reach);
+            let latest = start.min(now);
+            let enters_reach = |meter: &Meter| {
+                new.get(meter).is_some_and(|it| it.start < start && earliest <= it.end) && ended_before(meter, earliest)
+            };
+            let mut meters = Vec::from_iter(next.meters.iter().copied().filter(enters_reach));
+
+            // Until the reach begins, any meter can still fall silent.
+            if earliest <= now && !meters.is_empty() {
+                let older = older_than(evaluator, meters, earliest)?;
+                check_role(self.has_private_role, &older)?;
+                let (_, distant) = split_by_reading(evaluator, older, earliest..=latest)?;
+                (meters, _) = split_by_reading(evaluator, distant, 0..=latest)?;
+            }
+            if let Some(meter) = meters.first() {
+                return Ok(Some((*meter, next)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the other agreements that can bill some meters in some Unix seconds, on one side of the offer's start.
+    fn neighbors(&self, meters: &BTreeSet<Meter>, seconds: &RangeInclusive<u64>, side: Side) -> Result<Vec<Neighbor>> {
+        let Evaluator { engine, deadline, .. } = *self.evaluator;
+        if meters.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut wanted = Wanted::new(self.has_private_role, seconds.clone());
+        for meter in meters {
+            wanted.add_device(meter.thing);
+            wanted.add_device(meter.name());
+        }
+        if side == Side::Before {
+            wanted.add_hint(Hint::FullList);
+        }
+        let mut candidates = Candidates::find(engine, &wanted)?;
+        candidates.read_stale(engine, &wanted, deadline)?;
+        let Candidates { matching: mut ids, missing_in_force, .. } = candidates;
+        for (id, billed_until) in missing_in_force {
+            if side == Side::Before || seconds.contains(&billed_until) {
+                ids.insert(id);
+            }
+        }
+
+        // An earlier state could lack an agreement that the search has found.
+        let head = Head::new(engine)?;
+        let mut found = Vec::new();
+        for id in ids.into_iter().filter(|id| Some(*id) != self.change.agreement) {
+            deadline.check()?;
+            match Agreement::without_history(&head, id) {
+                // Of a pruned offer, the state has only the start. Its first bill looks back at least this far.
+                Err(AgreementError::NoHistory { .. }) if side == Side::After => {
+                    if let Some(start) = head.billed_until_if_in_force(id)? {
+                        let meters = meters.iter().copied().collect();
+                        let reach = Some(u64::from(NEIGHBOR_SECONDS_MAX));
+                        found.push(Neighbor { id, meters, time: start..u64::MAX, reach });
+                    }
+                }
+                other => found.extend(self.billed_by(&other?, meters, side)?),
+            }
+        }
+        found.retain(|it| it.time.start <= *seconds.end() && *seconds.start() <= it.time.end);
+        Ok(found)
+    }
+
+    /// Returns when another agreement can bill some meters, also with its pending amendments.
+    fn billed_by(&self, other: &Agreement, meters: &BTreeSet<Meter>, side: Side) -> Result<Vec<Neighbor>> {
+        let engine = self.evaluator.engine;
+        let state = &other.state;
+        // Once both parties have signed, a consent starts the agreement without another review by them.
+        let is_signed = state.supplierPeriods > 0 && state.customerPeriods > 0;
+        let periods = match state.phase {
+            Phase::Offered if is_signed && other.status() == AgreementStatus::Offered => state.maxPeriods,
+            Phase::Active if other.is_running() => state.maxPeriods,
+            Phase::Active => state.periods,
+            Phase::Ended if side == Side::Before => state.periods,
+            _ => return Ok(Vec::new()),
+        };
+        let mut offers = vec![(other.latest_version().hash, &other.offer, other.offer.boundary(periods))];
+        let pending = other.pending.iter().filter(|it| !it.has_expired(other.now()) && it.applies_to(other));
+        offers.extend(pending.map(|it| (it.hash, &it.offer, it.offer.end())));
+
+        let mut found = Vec::new();
+        for (hash, offer, end) in offers.into_iter().filter(|(_, offer, _)| is_metered(offer)) {
+            let billed = if let Ok(annex) = other.annex_of(engine, hash, self.has_private_role) {
+                times_of_items(offer, &annex, end)
+            } else {
+                let mut things = offer.things.clone();
+                // A full list can lack any public thing. The review of a successor has objected to that itself.
+                if side == Side::Before && things.len() == THINGS_MAX {
+                    things.extend(meters.iter().filter(|it| it.channel.is_some()).map(|it| it.thing));
+                }
+                let whole = |thing| (Meter { thing, device: B256::ZERO, channel: None }, offer.boundary(0)..end);
+                times_of_shares(engine, offer, end)?.into_iter().chain(things.into_iter().map(whole)).collect()
+            };
+
+            let mut by_time = BTreeMap::<(u64, u64), Vec<Meter>>::new();
+            for (billed, time) in billed {
+                for meter in meters_of(meters, billed.thing, billed.device) {
+                    by_time.entry((time.start, time.end)).or_default().push(meter);
+                }
+            }
+            let reach = divides_at_start(offer, other.rules).then(|| reach_of(offer));
+            for ((from, until), meters) in by_time {
+                found.push(Neighbor { id: other.id, meters, time: from..until, reach });
+            }
+        }
+        Ok(found)
+    }
 }
 
 /// Returns the meters that this node judges, and that can have a reading before a Unix second.
@@ -325,64 +478,6 @@ fn split_by_reading(
         found.extend(public::any_readings(evaluator, edge, &public_edges)?);
     }
     Ok(meters.into_iter().partition(|it| found.get(&edge_of(it)).is_some_and(|time| seconds.contains(time))))
-}
-
-/// Returns a meter that a signed agreement can bill in some Unix seconds, judging by its offer on chain.
-fn first_billed(evaluator: &Evaluator<'_>, meters: &[Meter], seconds: &RangeInclusive<u64>) -> Result<Option<Meter>> {
-    let Evaluator { engine, deadline, .. } = *evaluator;
-    if meters.is_empty() {
-        return Ok(None);
-    }
-    let first_block = engine.storage().first_block();
-    if first_block > 1 {
-        return Err(AgreementError::NoHistory { first_block });
-    }
-
-    // Each fleet, and each thing outside one, has one of its meters here.
-    let mut fleets = BTreeMap::new();
-    for (thing, meter) in BTreeMap::from_iter(meters.iter().map(|it| (it.thing, *it))) {
-        deadline.check()?;
-        fleets.insert(names_of(engine, false, thing)?.pop().unwrap_or(thing), meter);
-    }
-    let meters = BTreeSet::from_iter(meters.iter().copied());
-    let names = Vec::from_iter(fleets.keys().copied());
-    let ids = involving(engine, &names, usize::MAX, deadline)?;
-    // An earlier state could lack an offer that the search has found.
-    let head = Head::new(engine)?;
-
-    for id in ids {
-        deadline.check()?;
-        let other = Agreement::without_history(&head, id)?;
-        let offer: &Offer = &other.offer;
-        let end = offer.boundary(if other.is_running() { other.state.maxPeriods } else { other.state.periods });
-        let overlaps = offer.boundary(0) <= *seconds.end() && *seconds.start() <= end;
-        if !overlaps || !is_metered(offer) || !matches!(other.state.phase, Phase::Active | Phase::Ended) {
-            continue;
-        }
-
-        if let Some(meter) = named_by(engine, offer, &meters)?.first() {
-            return Ok(Some(*meter));
-        }
-        // In a full list of things, a fleet stands for the devices that do not fit.
-        if offer.things.len() == THINGS_MAX
-            && let Some(meter) = offer.things.iter().find_map(|it| fleets.get(it))
-        {
-            return Ok(Some(*meter));
-        }
-    }
-    Ok(None)
-}
-
-/// Returns the meters that an offer on chain lists or shares.
-fn named_by(engine: &Agreements, offer: &Offer, meters: &BTreeSet<Meter>) -> Result<Vec<Meter>> {
-    let mut named = Vec::new();
-    for thing in &offer.things {
-        named.extend(meters_of(meters, *thing, B256::ZERO));
-    }
-    for shared in shares(engine, offer)? {
-        named.extend(meters_of(meters, shared.stream, shared.device));
-    }
-    Ok(named)
 }
 
 /// Returns the meters of one device of a thing, or of the whole thing if `device` is zero.

@@ -16,7 +16,7 @@ use pervade_contracts::{
     agreements::{
         AGREEMENTS_ADDRESS,
         IAgreements::{Offered, agreementOfCall},
-        Offer,
+        Offer, Phase,
     },
 };
 use pervade_evm_ext::{BlockOverrides, CallEnvironment, CallOutcome, CallRequest, StateOverrides, upgrades};
@@ -109,6 +109,15 @@ impl<'a> Head<'a> {
             }
         };
         C::abi_decode_returns(&output).map_err(|_| failed())
+    }
+
+    /// Returns an agreement's `billedUntil`, which is its start at first, if both parties have signed and it has not ended.
+    /// It needs no blocks.
+    pub(crate) fn billed_until_if_in_force(&self, id: u64) -> Result<Option<u64>> {
+        let state = self.call(AGREEMENTS_ADDRESS, &agreementOfCall { id })?;
+        let is_signed = state.supplierPeriods > 0 && state.customerPeriods > 0;
+        let awaits_consent = state.phase == Phase::Offered && is_signed && self.header.timestamp <= state.expiry;
+        Ok((state.phase == Phase::Active || awaits_consent).then_some(state.billedUntil))
     }
 
     /// Returns a member. Its name and its accounts lead to its ID as soon as the vote has passed, so this also finds one

@@ -6,13 +6,14 @@
 //! ```
 //!
 //! Logs only say which rows are stale. A row is always read like any other agreement, so the tables cannot disagree with
-//! its details. Nothing that a node states depends on a row.
+//! its details. Nothing that a node states depends on a row. A review uses the rows to skip the agreements on other devices.
 //!
 //! A node calls [`update_table`] all the time, so that a list finds few stale rows. It also saves the rows, and answers
 //! from those after a start, until it has read each one again.
 mod agreements;
 mod bills;
 mod coverage;
+mod footprints;
 mod page;
 mod row;
 mod saved;
@@ -20,6 +21,7 @@ mod selection;
 mod waits;
 
 pub(crate) use coverage::Coverage;
+pub(crate) use footprints::{Candidates, Hint, Wanted};
 pub(crate) use row::{Row, Sums};
 pub(crate) use waits::Wait;
 pub use {
@@ -36,6 +38,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256, Log, U256};
 use alloy_sol_types::SolEvent;
+use footprints::Footprint;
 use parking_lot::{Mutex, MutexGuard};
 use pervade_contracts::{
     addresses::GOVERNANCE_ADDRESS,
@@ -163,6 +166,8 @@ struct TableState {
     retries: BTreeMap<u64, Instant>,
     /// Those of them whose rows have only the public view, each with its damaged record and the message about it.
     damaged: BTreeMap<u64, (SharedRecord, String)>,
+    /// The `billedUntil` of each agreement that both parties have signed and that has not ended, even if it has no row.
+    in_force: BTreeMap<u64, u64>,
     /// The highest ID so far.
     count: u64,
     /// The last block whose logs have been seen.
@@ -175,6 +180,14 @@ struct TableState {
 impl TableState {
     /// Brings all rows up to date, or as many as it can before `end`. It always makes some progress.
     fn refresh(&mut self, engine: &Agreements, end: Instant) -> Result<()> {
+        self.mark_stale(engine, end)?;
+        let result = self.load(engine, end);
+        self.anchor(engine.storage())?;
+        result
+    }
+
+    /// Marks all rows that have changed, unless that takes until `end`.
+    fn mark_stale(&mut self, engine: &Agreements, end: Instant) -> Result<()> {
         let storage = engine.storage();
         let latest = storage.latest_view().number();
         if !self.can_continue(storage)? {
@@ -191,12 +204,17 @@ impl TableState {
         if !accounts.is_empty() {
             self.stale.extend(self.rows.all.values().filter(|row| row.depends_on(&accounts)).map(|row| row.id));
         }
-        let result = followed.and_then(|()| self.load(engine, end));
+        self.anchor(storage)?;
+        followed
+    }
+
+    /// Notes the blocks on which the rows now rest.
+    fn anchor(&mut self, storage: &Storage) -> Result<()> {
         self.anchors.clear();
         for number in [self.followed, storage.latest_view().number()] {
             self.anchors.push((number, storage.block_hash(number)?.unwrap_or_default()));
         }
-        result
+        Ok(())
     }
 
     /// Marks the missing rows if a backfill has brought older blocks.
@@ -254,16 +272,27 @@ impl TableState {
             return Ok(());
         }
         let head = Head::new(engine)?;
-        while let Some(id) = self.stale.pop_last() {
+        while let Some(id) = self.stale.last().copied() {
+            match head.billed_until_if_in_force(id)? {
+                Some(time) => self.in_force.insert(id, time),
+                None => self.in_force.remove(&id),
+            };
+            self.stale.remove(&id);
+            // Even a panic must not leave an outdated row that counts as current.
+            self.rows.remove(id);
             let deadline = Deadline::of_call(engine);
             let agreement = Agreement::without_history(&head, id).and_then(|it| it.with_history(&head, deadline));
             self.damaged.remove(&id);
-            let row = agreement.and_then(|agreement| match Row::read(engine, &agreement, true) {
-                Err(AgreementError::Damaged { record, problem }) => {
-                    self.damaged.insert(id, (record, problem));
-                    Row::read(engine, &agreement, false)
-                }
-                row => row,
+            let row = agreement.and_then(|agreement| -> Result<Row> {
+                let mut row = match Row::read(engine, &agreement, true) {
+                    Err(AgreementError::Damaged { record, problem }) => {
+                        self.damaged.insert(id, (record, problem));
+                        Row::read(engine, &agreement, false)?
+                    }
+                    row => row?,
+                };
+                row.footprint = Footprint::of(engine, &agreement, true)?;
+                Ok(row)
             });
             let is_final =
                 matches!(row, Ok(_) | Err(AgreementError::NoHistory { .. } | AgreementError::Unknown { .. }));
@@ -273,7 +302,6 @@ impl TableState {
             if !is_final || deadline.check().is_err() || self.damaged.contains_key(&id) {
                 self.retries.insert(id, Instant::now() + RETRY_DELAY);
             }
-            self.rows.remove(id);
             if let Ok(row) = row {
                 self.rows.insert(Arc::new(row), ROWS_BYTES_MAX);
             }
@@ -294,6 +322,8 @@ struct BoundedRows {
     by_account: BTreeSet<(Address, u64)>,
     /// The IDs of the rows that list each thing, fleet or stream.
     by_thing: BTreeSet<(B256, u64)>,
+    /// The IDs of the rows with each key of a [`Footprint`].
+    by_footprint: BTreeSet<(u64, u64)>,
     bytes: usize,
 }
 
@@ -304,6 +334,7 @@ impl BoundedRows {
         self.ranks.insert((row.rank, row.id));
         self.by_account.extend(row.named_accounts().map(|account| (account, row.id)));
         self.by_thing.extend(row.things.iter().map(|thing| (*thing, row.id)));
+        self.by_footprint.extend(row.footprint.keys.iter().map(|key| (*key, row.id)));
         self.all.insert(row.id, row);
         while self.bytes > bytes_max
             && let Some((_, id)) = self.ranks.first().copied()
@@ -321,6 +352,9 @@ impl BoundedRows {
             }
             for thing in &row.things {
                 self.by_thing.remove(&(*thing, id));
+            }
+            for key in &row.footprint.keys {
+                self.by_footprint.remove(&(*key, id));
             }
         }
     }

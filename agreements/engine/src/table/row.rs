@@ -1,5 +1,5 @@
 //! [`Row`]: what the tables know of one agreement.
-use super::waits::Wait;
+use super::{footprints::Footprint, waits::Wait};
 use crate::{
     Agreement, Agreements,
     details::{devices, if_known},
@@ -30,7 +30,7 @@ pub(crate) enum Rank {
     Open,
 }
 
-/// One agreement. All but [`Self::private`] is public.
+/// One agreement. All but [`Self::private`] and [`Self::footprint`] is public.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Row {
     pub(crate) id: u64,
@@ -49,6 +49,8 @@ pub(crate) struct Row {
     pub(super) accounts: Vec<Address>,
     /// The things, fleets and streams of all versions.
     pub(super) things: Vec<B256>,
+    /// What it can bill. It is empty in a row outside the table.
+    pub(super) footprint: Footprint,
     /// The escrow's token. Two tokens can have the same name.
     pub(super) token: Address,
     #[serde(with = "SavedCurrency")]
@@ -154,6 +156,7 @@ impl Row {
             arbiter: offer.arbiter,
             accounts: accounts_of(engine, agreement)?,
             things: things.into_iter().collect(),
+            footprint: Footprint::default(),
             token: offer.money.token,
             currency: currency_of(engine, offer)?,
             is_on_account: offer.is_on_account(),
@@ -249,7 +252,8 @@ impl Row {
         let payees = self.payees.len() * (size_of::<NamedAccount>() + 32);
         let views = self.public.bytes() + self.private.as_deref().map_or(0, |view| size_of::<View>() + view.bytes());
         let index = self.things.len() * size_of::<(B256, u64)>();
-        size_of::<Self>() + ROW_OVERHEAD_BYTES + lists + index + payees + views
+        let footprint = self.footprint.keys.len() * (size_of::<u64>() + size_of::<(u64, u64)>());
+        size_of::<Self>() + ROW_OVERHEAD_BYTES + lists + index + footprint + payees + views
     }
 
     #[cfg(test)]
@@ -267,6 +271,7 @@ impl Row {
             arbiter: Address::ZERO,
             accounts: Vec::new(),
             things: Vec::new(),
+            footprint: Footprint::default(),
             token: Address::ZERO,
             currency: Currency::ether(),
             is_on_account: false,

@@ -6,10 +6,13 @@ use crate::{
 };
 use alloy_primitives::B256;
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The version of the format. A node ignores any other one, and reads the chain instead.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 
 /// A [`TableState`].
 #[derive(Serialize, Deserialize)]
@@ -20,6 +23,7 @@ struct SavedTable {
     anchors: Vec<(u64, B256)>,
     first_block: u64,
     stale: BTreeSet<u64>,
+    in_force: BTreeMap<u64, u64>,
     rows: Vec<Arc<Row>>,
 }
 
@@ -36,6 +40,7 @@ pub fn save_table(engine: &Agreements) -> Result<Option<Vec<u8>>> {
         anchors: state.anchors.clone(),
         first_block: state.first_block,
         stale,
+        in_force: state.in_force.clone(),
         rows: state.rows.all.values().cloned().collect(),
     };
     drop(state);
@@ -50,12 +55,12 @@ pub fn restore_table(engine: &Agreements, bytes: &[u8]) -> Result<()> {
     // A list had better wait for these rows than read its own.
     let mut state = engine.cache.table.state.lock();
     let saved = serde_json::from_slice(bytes).map_err(invalid)?;
-    let SavedTable { format, count, followed, anchors, first_block, stale, rows } = saved;
+    let SavedTable { format, count, followed, anchors, first_block, stale, in_force, rows } = saved;
     if format != FORMAT {
         return Err(invalid(format!("the table has the format {format}, not {FORMAT}")));
     }
     let restored = (1..=count).collect();
-    *state = TableState { stale, restored, count, followed, anchors, first_block, ..TableState::default() };
+    *state = TableState { stale, restored, in_force, count, followed, anchors, first_block, ..TableState::default() };
     for row in rows {
         state.stale.extend(row.may_set_off().then_some(row.id));
         state.rows.insert(row, ROWS_BYTES_MAX);

@@ -30,6 +30,7 @@ mod trips;
 
 pub use claims::claims;
 pub use facts::{chart_limits, known_texts, sections};
+pub use payments::{identities, paid_sources};
 pub use topics::topics;
 
 use crate::{
@@ -75,7 +76,7 @@ pub struct Proposal<'a> {
     pub base_fee: u128,
     /// The account and the voting power of each validator.
     pub validators: &'a [(Address, u64)],
-    /// The other agreements of the customer, and those of the supplier on the same devices.
+    /// The other agreements of the customer or the supplier that can bill the same devices.
     pub concurrent: &'a [Concurrent],
     /// Whether the node has found all of the customer's.
     pub is_search_complete: bool,

@@ -5,7 +5,8 @@ use crate::{
     parameters::{Schema, TemplateKind, list},
 };
 use alloy_primitives::{Address, B256};
-use pervade_contracts::agreements::{Item, Offer, Source};
+use pervade_billing::sources::device_of;
+use pervade_contracts::agreements::{Annex, Item, Offer, Source};
 use pervade_rpc_types::{Part, sentence};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -42,19 +43,16 @@ impl<'a> Billing<'a> {
 
     /// Returns the device's tag, or else its thing.
     pub(super) fn name(&self) -> B256 {
-        if self.source.device.is_zero() { self.source.thing } else { self.source.device }
+        device_of(self.source)
     }
 
-    /// Returns the name of the device's key. One key can be registered for several things, and in several encodings.
+    /// Returns the name of the device's key.
     pub(super) fn key(&self) -> Option<B256> {
-        let key = &self.source.key;
-        // An encoding of odd length has a prefix before the x coordinate.
-        key.get(key.len() % 2..).and_then(|key| key.first_chunk::<32>()).map(|x| B256::new(*x))
+        key_of(self.source)
     }
 
-    /// Returns the device's name, and then its key's.
     fn identities(&self) -> impl Iterator<Item = B256> + use<> {
-        [self.name()].into_iter().chain(self.key())
+        identities(self.source)
     }
 
     /// Returns whether another billing of the same device can count the same readings.
@@ -67,6 +65,26 @@ impl<'a> Billing<'a> {
             && subjects[0] != subjects[1];
         !is_other_sensor && self.time.start < other.time.end && other.time.start < self.time.end
     }
+}
+
+/// Returns the name of a source's key. One key can be registered for several things, and in several encodings.
+fn key_of(source: &Source) -> Option<B256> {
+    let key = &source.key;
+    // An encoding of odd length has a prefix before the x coordinate.
+    key.get(key.len() % 2..).and_then(|key| key.first_chunk::<32>()).map(|x| B256::new(*x))
+}
+
+/// Returns the name of a source's device, and then its key's. Sources that share neither have no reading in common.
+pub fn identities(source: &Source) -> impl Iterator<Item = B256> + use<> {
+    [device_of(source)].into_iter().chain(key_of(source))
+}
+
+/// Returns each source that an agreement pays for if it ends at the Unix second `end`, and the seconds in which it does.
+pub fn paid_sources<'a>(offer: &Offer, annex: &'a Annex, end: u64) -> Vec<(&'a Source, Range<u64>)> {
+    let template = Schema::of_code(offer.termsHash, None).ok();
+    let agreed = offer.boundary(0)..end;
+    let billings = annex.items.iter().flat_map(|it| Billing::of(0, it, paid_for(template.as_ref(), it), &agreed));
+    billings.map(|it| (it.source, it.time)).collect()
 }
 
 /// Returns the places of the sources that an item pays for. A scanner and published prices can serve any number of items.

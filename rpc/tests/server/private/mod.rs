@@ -121,6 +121,8 @@ impl PrivateStreams for Service {
 struct Records(
     parking_lot::Mutex<std::collections::BTreeMap<(B256, AgreementRecord), Vec<u8>>>,
     parking_lot::Mutex<Vec<Vec<u8>>>,
+    /// The number of reads of any items.
+    parking_lot::Mutex<usize>,
 );
 
 impl AgreementHost for Records {
@@ -144,6 +146,7 @@ impl AgreementHost for Records {
         Ok(())
     }
     fn get(&self, offer: B256, record: AgreementRecord) -> Result<Option<Vec<u8>>, String> {
+        *self.2.lock() += usize::from(record == AgreementRecord::Items);
         Ok(self.0.lock().get(&(offer, record)).cloned())
     }
     fn report_damage(&self, _: u64, offer: B256, record: AgreementRecord) -> String {

@@ -244,7 +244,13 @@ impl Market {
     }
 
     /// Signs what a draft or a review prepares, whatever its findings.
-    async fn approve(&self, key: &PrivateKeySigner, method: &str, mut request: Value) -> AgreementReview {
+    async fn approve(&self, key: &PrivateKeySigner, method: &str, request: Value) -> AgreementReview {
+        let review = self.overridden(key, method, request).await;
+        self.sign(key, &review.transactions).await;
+        review
+    }
+
+    async fn overridden(&self, key: &PrivateKeySigner, method: &str, mut request: Value) -> AgreementReview {
         request["account"] = json!(key.address());
         let mut review: AgreementReview = self.call(method, request.clone()).await;
         if !review.is_approved {
@@ -252,13 +258,24 @@ impl Market {
             review = self.call(method, request).await;
         }
         assert!(review.is_approved, "{:#?}", review.findings);
-        self.sign(key, &review.transactions).await;
         review
     }
 
     /// Lets the supplier propose an offer file, puts the agreement in force, and returns its ID.
     pub(super) async fn agree_to_file(&self, offer: Value) -> u64 {
-        self.approve(&signer(), "pervade_draftAgreement", json!({"offer": offer})).await;
+        self.agree_to_changed_file(offer, |_| ()).await
+    }
+
+    /// Like [`Self::agree_to_file`], for a supplier that changes the offer after the draft.
+    pub(super) async fn agree_to_changed_file(&self, offer: Value, change: fn(&mut Offer)) -> u64 {
+        let mut review = self.overridden(&signer(), "pervade_draftAgreement", json!({"offer": offer})).await;
+        for transaction in &mut review.transactions {
+            if let Ok(mut call) = IAgreements::proposeCall::abi_decode(&transaction.data) {
+                change(&mut call.offer);
+                transaction.data = call.abi_encode().into();
+            }
+        }
+        self.sign(&signer(), &review.transactions).await;
         let id = self.fixture.node.rpc.agreements.view(&IAgreements::agreementCountCall {}).unwrap();
         self.start(id).await;
         id

@@ -1,10 +1,17 @@
 //! Offers for the meters of homes share no more than they bill, and consecutive bills add up.
-use super::*;
+use super::{
+    tables::{OFFICE, restarted},
+    *,
+};
+use pervade_agreements::{Agreements, Viewer, draft_offer, restore_table, save_table, update_table};
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
-use pervade_contracts::IGovernance;
+use pervade_contracts::{
+    IGovernance,
+    agreements::{Offer, THINGS_MAX},
+};
 use pervade_private_access::NeighborSearch;
 use pervade_rpc_types::{AgreementReview, FindingSeverity};
-use std::ops::RangeInclusive;
+use std::{ops::RangeInclusive, time::Duration};
 
 const HOUR: u64 = 3_600;
 
@@ -180,7 +187,27 @@ async fn check_move(path: usize, devices: &[u32]) {
 async fn objects(homes: &Homes, offer: &Value) -> bool {
     let request = json!({"offer": offer, "account": signer().address()});
     let review: AgreementReview = homes.market.call("pervade_draftAgreement", request).await;
+    is_distant(&review)
+}
+
+fn is_distant(review: &AgreementReview) -> bool {
     review.findings.iter().any(|it| it.code == "distant-reading")
+}
+
+/// Gives an offer the list of one whose meter comes after the 64 things that fit.
+fn crowd_out(offer: &mut Offer) {
+    offer.things = (1..=THINGS_MAX as u8).map(B256::repeat_byte).collect();
+}
+
+/// Returns whether the customer's draft of an offer file finds that an agreement may pay for the same.
+fn is_paid_in(engine: &Agreements, viewer: &Viewer, offer: &Value, id: u64) -> bool {
+    let request = serde_json::from_value(json!({"offer": offer, "account": reader_key().address()})).unwrap();
+    let findings = draft_offer(engine, viewer, request).unwrap().findings;
+    findings.iter().any(|it| it.code == "already-paid" && it.message.contains(&format!("agreement {id},")))
+}
+
+fn update(engine: &Agreements) {
+    assert!((0..1_000).any(|_| update_table(engine).unwrap()));
 }
 
 fn under_version_3(network: &mut NetworkParams) {
@@ -368,6 +395,104 @@ async fn the_review_objects_if_the_previous_tenant_signs_after_a_distant_success
     assert!(objects(&homes, &old).await, "the meter is silent");
     homes.report([(1, 199, 2)]).await;
     assert!(!objects(&homes, &old).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_review_finds_the_other_tenant_although_its_offer_has_no_room_for_the_meter() {
+    for (first, second) in [(0, 1), (1, 0)] {
+        let mut homes = Homes::new(PUBLIC, |_| ()).await;
+        homes.report([(1, 0, 0)]).await;
+        let mut offers = ["2100-01-01T06:00:00Z", "2100-04-11T06:00:00Z"].map(|start| homes.offer(start, [1]));
+        offers[0]["period"] = json!("100d");
+        assert!(!objects(&homes, &offers[second]).await, "there is no other tenant");
+
+        homes.market.agree_to_changed_file(offers[first].clone(), crowd_out).await;
+        assert!(objects(&homes, &offers[second]).await);
+        update(&homes.market.fixture.node.rpc.agreements);
+        assert!(objects(&homes, &offers[second]).await, "the table knows the meter too");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_review_objects_to_an_extension_into_the_reach_of_a_distant_successor() {
+    for path in [PUBLIC, PRIVATE] {
+        let mut homes = Homes::new(path, |_| ()).await;
+        homes.report([(1, 0, 0)]).await;
+        // The successor's 92 days reach back to hour 198. A period ends in each of the hours 78, 150 and 222.
+        let mut old = homes.offer("2100-01-01T06:00:00Z", [1]);
+        old["period"] = json!("3d");
+        let id = homes.market.agree_to_file(old).await;
+        homes.market.agree_to_file(homes.offer("2100-04-11T06:00:00Z", [1])).await;
+
+        for (periods, expected) in [(2, false), (3, true)] {
+            let request = json!({"agreement": id, "account": signer().address(), "amendment": {"periods": periods}});
+            let review: AgreementReview = homes.market.call("pervade_draftAmendment", request).await;
+            assert_eq!(is_distant(&review), expected, "{periods} periods");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_the_review_finds_a_distant_successor_whose_offer_is_pruned() {
+    let mut homes = Homes::new(PUBLIC, |_| ()).await;
+    homes.report([(1, 0, 0)]).await;
+    homes.market.agree_to_file(homes.offer("2100-04-11T06:00:00Z", [1])).await;
+    homes.market.wait_until(60);
+    // A node keeps at least the blocks that `BLOCKHASH` can reach.
+    (0..256).for_each(|_| homes.market.fixture.wait(1));
+    let storage = homes.market.fixture.node.storage.clone();
+    storage.prune_history(1).unwrap();
+    storage.prune_blocks(256).unwrap();
+    homes.report([(1, 1, 2)]).await;
+
+    // The successor's 92 days reach back to hour 198. These offers end in the hours 78 and 246.
+    for (period, expected) in [("3d", false), ("10d", true)] {
+        let mut old = homes.offer("2100-01-01T06:00:00Z", [1]);
+        old["period"] = json!(period);
+        assert_eq!(objects(&homes, &old).await, expected, "{period}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_review_reads_only_the_agreements_that_can_bill_its_devices() {
+    let homes = Homes::new(PUBLIC, |_| ()).await;
+    let market = &homes.market;
+    for readings in 1..=3 {
+        for path in [PUBLIC, PRIVATE] {
+            let change = |offer: &mut Offer| {
+                confidential(offer);
+                offer.maxReadings = readings;
+            };
+            market.agree(path, &[SIGNING], change).await;
+        }
+    }
+    // This offer does not name the meter that its items bill.
+    let concealing = |offer: &mut Offer| {
+        confidential(offer);
+        offer.things.clear();
+    };
+    let id = market.agree(PUBLIC, &[1], concealing).await;
+    let engine = &market.fixture.node.rpc.agreements;
+    update(engine);
+    let saved = save_table(engine).unwrap().unwrap();
+
+    // A restarted node reads the items of each agreement that it examines from its store, once.
+    let offer = homes.offer("2100-01-01T00:30:00Z", [1]);
+    let reads = |has_table: bool| {
+        let engine = restarted(market, Duration::from_secs(120));
+        if has_table {
+            restore_table(&engine, &saved).unwrap();
+        }
+        *market.fixture.records.2.lock() = 0;
+        assert!(is_paid_in(&engine, &OFFICE, &offer, id));
+        *market.fixture.records.2.lock()
+    };
+    assert_eq!([true, false].map(reads), [1, 3 * 2 + 1]);
+
+    // Without the role, no agreement's items rule it out. Nor does the lack of a row, which the latest one has yet to get.
+    assert!(is_paid_in(engine, &Viewer { has_private_role: false, ..OFFICE }, &offer, id));
+    let latest = market.agree(PUBLIC, &[1], |offer| offer.things.clear()).await;
+    assert!(is_paid_in(engine, &OFFICE, &offer, latest));
 }
 
 #[tokio::test(flavor = "multi_thread")]
