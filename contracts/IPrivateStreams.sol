@@ -114,7 +114,7 @@ interface IPrivateStreams is IPrecompile {
     error NotPrivateTrigger(uint256 triggerId);
     /// @notice A report must continue from the cursor {expected}, and advance it if there are firings.
     error WrongCursor(uint64 expected);
-    /// @notice A report can contain only Triggered and Cleared firings of the trigger's devices, and Skipped notices.
+    /// @notice A report can contain only Triggered and Cleared firings and Backlog notices of the trigger's devices, and Skipped notices.
     error InvalidFiring();
     /// @notice Member {member} is not a reader of this device; add it as a reader first.
     error NotReader(uint32 member);
@@ -155,6 +155,11 @@ interface IPrivateStreams is IPrecompile {
     function batchOf(bytes32 stream, uint64 batch) external view returns (BatchHeader memory);
     /// @return sequence The sequence number of the gateway's last batch, or zero.
     function sequenceOf(bytes32 stream, address gateway) external view returns (uint64 sequence);
+    /// @notice Tells a gateway whether it has been added to the stream after an absence, and has not committed since. Needs protocol version 4.
+    /// @param accounts The current and the former accounts of one gateway, at most 64. It is absent while the stream names none of them.
+    /// @return isKnown False if the gateway has been named since version 3 and has not committed under a later version. Only the logs can tell then.
+    /// @return blockNumber The block of the assignment that ended the absence, or zero. A registration ends no absence.
+    function joinOf(bytes32 stream, address[] calldata accounts) external view returns (bool isKnown, uint64 blockNumber);
     /// @notice Returns the span that setReader stored for exactly this member and device, or zeros.
     function readerOf(bytes32 stream, uint32 member, bytes32 device) external view returns (uint64 fromTime, uint64 toTime);
 

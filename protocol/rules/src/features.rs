@@ -27,5 +27,7 @@ parameters! {
         growing_tables: bool,
         /// A trigger or a bill that names a mapping also takes the mappings that only add the rules of new properties to it.
         continued_mappings: bool,
+        /// The state records when each gateway of a private stream was added and removed, and whether it has committed in between.
+        gateway_tenures: bool,
     }
 }

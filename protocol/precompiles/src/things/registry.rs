@@ -6,7 +6,7 @@ use super::{
     IThings, Result, TrustLevel, custom, description,
     entry::{EntryKind, GATEWAYS, Thing, write_accounts},
     names::{self, Named, OwnerFleets},
-    private::StreamRecord,
+    private::{StreamRecord, record_assignment},
     signatures::{digest_in, key_type, parse_key, signed_by},
     transfers::Offer,
     triggers::changes,
@@ -206,6 +206,9 @@ pub(super) fn assign_gateways(
 ) -> Result<IThings::assignGatewaysReturn> {
     let thing = owned_non_instance(frame, call.thing)?;
     check_gateways(frame, &thing, &call.gateways)?;
+    if thing.is_private() {
+        record_assignment(frame, call.thing, &call.gateways)?;
+    }
     write_accounts(frame, offset(thing.slot, GATEWAYS), &call.gateways)?;
     frame.emit(THINGS_ADDRESS, &IThings::GatewaysAssigned { thing: call.thing, gateways: call.gateways })?;
     changes::reconfigured(frame, call.thing, &thing)?;

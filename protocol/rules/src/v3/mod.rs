@@ -42,6 +42,7 @@ pub(crate) const RULES: Rules = Rules {
         content_excerpts: false,
         growing_tables: false,
         continued_mappings: false,
+        gateway_tenures: false,
     },
     limits: Limits {
         page_entries_max: 256,

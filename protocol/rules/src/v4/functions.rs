@@ -10,6 +10,7 @@ pub(crate) const THINGS: Functions = Functions {
         (0x7dfc_2e09, "acceptCorrection(uint64)"),
         (0x8c7e_3d3e, "arePublished(bytes32[],uint64[],uint64[],bytes32[])"),
         (0xa22d_8f78, "coversDevices(bytes32,bytes32,bytes32)"),
+        (0xa6e6_186c, "joinOf(bytes32,address[])"),
         (
             0xa8e3_3e62,
             "createMessageTrigger((uint8,bytes32,bytes32,bytes32,bytes32,bytes32,bytes32,uint8,uint64,uin\

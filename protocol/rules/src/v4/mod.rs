@@ -23,6 +23,7 @@ pub(crate) const RULES: Rules = Rules {
         content_excerpts: true,
         growing_tables: true,
         continued_mappings: true,
+        gateway_tenures: true,
     },
     limits: Limits {
         pending_firings_default: u32::MAX,

@@ -4,7 +4,7 @@ use super::{
     bench_chain::{GasBench, StorageLoop},
     fleets::encoded,
 };
-use alloy_primitives::{B256, Bytes, I256, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, I256, U256, keccak256};
 use alloy_sol_types::SolCall;
 use eyre::OptionExt;
 use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
@@ -23,6 +23,8 @@ const PROPERTY: &str = "urn:example:private";
 const START: u64 = 1;
 /// The number of the stream whose settings change.
 const SECOND_STREAM: usize = 100;
+/// The number of the stream whose gateways change.
+const MOVING_STREAM: usize = 200;
 
 fn word(number: usize) -> B256 {
     U256::from(number).into()
@@ -105,6 +107,7 @@ pub(super) fn cases(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
             .calls(64, (1..=256).map(|n| encoded(&abi::batchOfCall { stream, batch: n % 2 + 1 }))),
     ]);
     cases.extend(settings(bench, &threshold)?);
+    cases.extend(assignments(bench)?);
     cases.extend(super::readings::cases(bench, &threshold, PROPERTY)?);
     Ok(cases)
 }
@@ -170,6 +173,21 @@ fn settings(bench: &mut GasBench, threshold: &Trigger) -> eyre::Result<Vec<GasCa
             .calls(32, [challenge, withdrawal].into_iter().cycle().take(128)),
         case("private.erase", "", StorageLoop::Load).calls(16, vec![erasure; 64]),
         case("private.setReader", "a shorter span", StorageLoop::Load).calls(16, narrowings),
+    ])
+}
+
+/// Returns the cases that replace all gateways of a stream, and that read the tenures which this leaves.
+fn assignments(bench: &mut GasBench) -> eyre::Result<Vec<GasCase>> {
+    let stream = private::stream_name(bench.caller, word(MOVING_STREAM));
+    let count = Rules::LATEST.limits.request_gateways_max;
+    let accounts = |list: usize| Vec::from_iter((1..=count).map(|it| Address::from_word(word(list * count + it))));
+    let assign = |turn: usize| encoded(&IThings::assignGatewaysCall { thing: stream, gateways: accounts(turn % 2) });
+    bench.call(THINGS_ADDRESS, &[encoded(&registration(bench, MOVING_STREAM))], 1)?;
+    bench.call(THINGS_ADDRESS, &Vec::from_iter((0..8).map(assign)), 1)?;
+    let join = encoded(&abi::joinOfCall { stream, accounts: accounts(1) });
+    Ok(vec![
+        case("private.joinOf", "64 accounts with 4 tenures", StorageLoop::Load).calls(16, vec![join; 64]),
+        case("things.assignGateways", "64 others for a stream", StorageLoop::Fill).calls(2, (0..8).map(assign)),
     ])
 }
 

@@ -79,6 +79,7 @@ pub(crate) static PRIVATE: Network = Network {
         Segment { name: "10-corrections", script: private::record_corrections },
         Segment { name: "11-decoding-again", script: private::record_redecodings },
         Segment { name: "12-device-lists", script: private::record_lists },
+        Segment { name: "13-joins", script: private::record_joins },
     ],
 };
 

@@ -1,5 +1,5 @@
 //! Commitments to batches.
-use super::{StreamRecord, abi};
+use super::{StreamRecord, abi, tenures};
 use crate::{
     Frame,
     error::{limit_exceeded, not_authorized},
@@ -57,6 +57,7 @@ pub(super) fn commit(frame: &mut Frame<'_>, call: abi::commitCall, inbox: &mut I
         sequence = call.sequence;
     }
     stream.set_counters(frame, counters)?;
+    tenures::settle(frame, &stream, gateway)?;
     let event = abi::Committed { stream: stream.name, gateway, batch, sequence, root: call.root, count: call.count };
     frame.emit(THINGS_ADDRESS, &event)?;
 

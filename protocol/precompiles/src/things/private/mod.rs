@@ -14,6 +14,7 @@
 //!   +19-21  the holds of agreements                                      agreement_holds.rs
 //!   +22-23  the past holds, which old tombstones spare                   past_holds.rs
 //!   +24-26  the lists of devices that holds can name                     device_lists.rs
+//!   +27-28  the assignments, and the tenures of the gateways             tenures.rs
 //!   +32     the batches that have left the state                         stream.rs
 //! ```
 mod agreement_holds;
@@ -26,6 +27,7 @@ mod past_holds;
 mod readers;
 mod stream;
 mod table;
+mod tenures;
 
 pub use super::triggers::private::{Evaluator, PrivateMessage, PrivateTrigger, open_triggers, trigger};
 pub(super) use agreement_holds::set_hold;
@@ -41,6 +43,7 @@ pub use readers::{Reader, Scope, names_reader, readers, readers_of, scope};
 pub(super) use stream::StreamRecord;
 pub use stream::{gateways, stream, streams};
 pub(super) use table::{Key, Row, Table};
+pub(super) use tenures::record_assignment;
 
 use super::{Result, custom, triggers, triggers::private as reported, uptime::Clock};
 use crate::{Access, Frame, governance};
@@ -66,6 +69,7 @@ pub(super) fn call(frame: &mut Frame<'_>, selector: [u8; 4]) -> Result<Bytes> {
         abi::sequenceOfCall::SELECTOR => {
             frame.dispatch(View, |frame, call: abi::sequenceOfCall| sequence(frame, call.stream, call.gateway))
         }
+        abi::joinOfCall::SELECTOR => frame.dispatch(View, tenures::join_of),
         abi::createPrivateTriggerCall::SELECTOR => frame.dispatch(Payable, reported::create),
         abi::privateTriggerOfCall::SELECTOR => frame.dispatch(View, reported::private_trigger_of),
         abi::reportFiringsCall::SELECTOR => frame.dispatch(Write, reported::report),

@@ -6,6 +6,7 @@ use super::{
     Reader, Table, abi,
     agreement_holds::AgreementHolds,
     table::{load_pair, store_pair},
+    tenures,
 };
 use crate::{
     Frame, PrecompileError,
@@ -365,6 +366,9 @@ pub(super) fn register(frame: &mut Frame<'_>, call: abi::registerPrivateCall) ->
     write_accounts(frame, offset(entry.slot, GATEWAYS), &gateways)?;
     let stream = StreamRecord::load(frame, name)?;
     stream.set_settings(frame, Settings { member, is_fleet: isFleet, ..Settings::default() })?;
+    for &gateway in &gateways {
+        tenures::settle(frame, &stream, gateway)?;
+    }
     frame.store(THINGS_ADDRESS, stream.slot(DEFINITION), word(definitionHash))?;
     let count: u64 = frame.load(THINGS_ADDRESS, PRIVATE_STREAM_LIST)?.saturating_to();
     let first = frame.elements(PRIVATE_STREAM_LIST)?;

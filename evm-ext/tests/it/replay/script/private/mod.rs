@@ -19,7 +19,7 @@ pub(super) use public::record as record_public;
 pub(super) use redecodings::record as record_redecodings;
 pub(super) use reports::record as record_reports;
 pub(super) use signatures::{record as record_signatures, record_chosen_times};
-pub(super) use streams::record as record_streams;
+pub(super) use streams::{record as record_streams, record_joins};
 
 use super::{devices::*, triggers, *};
 use pervade_chainspec::{BaseFeeRule, BeneficiaryRule};

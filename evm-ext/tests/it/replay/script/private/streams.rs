@@ -11,6 +11,30 @@ pub(in crate::replay::script) fn record(chain: &mut Recorder) {
     retention(chain);
 }
 
+/// Takes a stream away from a gateway, returns it, and replaces that gateway's key.
+pub(in crate::replay::script) fn record_joins(chain: &mut Recorder) {
+    let mut batches = Stream::register(chain, 1_300, true);
+    let stream = batches.name;
+    let assign = |gateway: Actor| IThings::assignGatewaysCall { thing: stream, gateways: vec![gateway.address()] };
+    let join = || joinOfCall { stream, accounts: addresses(&[GATEWAY, GATEWAYS[2]]) };
+    assert_eq!(chain.get(OTHER, join()).blockNumber, 0);
+    chain.send(OWNER, assign(GATEWAYS[1]));
+    chain.get(OWNER, assign(GATEWAY));
+    let returned = chain.get(OTHER, join()).blockNumber;
+    assert_ne!(returned, 0);
+    for gateway in [GATEWAYS[2], GATEWAY] {
+        chain.get(OWNER, assign(gateway));
+        assert_eq!(chain.get(OTHER, join()).blockNumber, returned);
+    }
+    batches.commit(chain);
+    chain.block();
+    assert_eq!(chain.get(OTHER, join()).blockNumber, 0);
+    chain.limit(OTHER, "Limit.Gateways", 64, |count| joinOfCall {
+        stream,
+        accounts: (0..count).map(unused_address).collect(),
+    });
+}
+
 fn registry(chain: &mut Recorder) {
     let stream = Stream::register(chain, 10, false).name;
     let with = |gateways| registerPrivateCall { gateways, ..stream_registration(11, true) };

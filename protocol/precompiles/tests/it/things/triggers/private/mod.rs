@@ -2,6 +2,7 @@
 mod bounds;
 mod disputes;
 mod erasure;
+mod joins;
 mod parity;
 mod reports;
 mod streams;
