@@ -6,6 +6,7 @@
 //!   above the level `debug` name only the stream.
 //! - Each journaled message is committed exactly once and in order, unless its stream stops naming this gateway for a time.
 mod feed;
+mod join_logs;
 mod joins;
 mod task;
 

@@ -1,7 +1,8 @@
 //! The task of one private stream. It fetches the definition and keeps it up to date.
 use super::{
     Context, PrivateFeed, TaskState,
-    joins::{self, Arrival, Findings, Tally},
+    join_logs::{self, Findings, Tally},
+    joins::{Arrival, JoinState},
 };
 use crate::{
     GatewayError,
@@ -126,19 +127,26 @@ impl StreamTask {
         Ok(Some(principal))
     }
 
-    /// Returns whether the gateway has [joined](joins) the stream since its last batch, and records what it has seen.
+    /// Returns whether the gateway has [joined](super::joins) the stream since its last batch, and records what it has seen.
     async fn catch_up(&self, on_chain: &PrivateStream, gateways: &[Address]) -> Result<bool, Hold> {
         let Context { own, chain, journal, .. } = &*self.context;
         let stream = self.stream;
         let accounts = [journal.accounts(), vec![*own]].concat();
+        let has_erasures = on_chain.tombstones > 0;
+        match JoinState::read(chain, stream, &accounts).await.map_err(Hold::node)? {
+            JoinState::Continuous => return self.arrive(None, has_erasures).await,
+            JoinState::JoinedIn { block } => return self.arrive(Some(block), has_erasures).await,
+            JoinState::Unrecorded => {}
+        }
+
         let tally = Tally::read(chain, stream, &accounts, on_chain).await.map_err(Hold::node)?;
         let seen =
             journal.transact(move |transaction| Tally::recorded(transaction, stream)).await.map_err(Hold::node)?;
         let is_sole = gateways.iter().all(|gateway| accounts.contains(gateway));
         let findings = Findings { unseen: tally.since(seen), last_batch: on_chain.batches, is_sole };
 
-        let joined_in = joins::unanswered(chain, stream, &accounts, findings).await.map_err(Hold::node)?;
-        let has_joined = self.arrive(joined_in, on_chain.tombstones > 0).await?;
+        let joined_in = join_logs::unanswered(chain, stream, &accounts, findings).await.map_err(Hold::node)?;
+        let has_joined = self.arrive(joined_in, has_erasures).await?;
         journal.transact(move |transaction| tally.record(transaction, stream)).await.map_err(Hold::node)?;
         Ok(has_joined)
     }

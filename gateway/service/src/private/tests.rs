@@ -1,11 +1,11 @@
 //! Tests of a whole gateway against a scripted node.
 use crate::{Gateway, GatewayConfig, GatewayError, GatewayStatus, NodeRpc, StatusBoard, chain::RegisteredThing};
-use alloy_primitives::{Address, B256, Bytes, U64};
+use alloy_primitives::{Address, B64, B256, Bytes, U64};
 use alloy_signer_local::PrivateKeySigner;
 use alloy_sol_types::SolCall;
 use parking_lot::Mutex;
 use pervade_bindings::Tenant;
-use pervade_contracts::IPrivateStreams::{PrivateStream, batchOfCall, privateStreamOfCall, sequenceOfCall};
+use pervade_contracts::IPrivateStreams::{PrivateStream, batchOfCall, joinOfCall, privateStreamOfCall, sequenceOfCall};
 use pervade_journal::Journal;
 use pervade_private_store::{Definition, DeviceMessage, Message};
 use pervade_rpc_types::{PrivateDefinition, TypedDataDomain};
@@ -19,9 +19,11 @@ const STREAM: B256 = B256::repeat_byte(5);
 /// The time that the node takes to list the streams. It lasts several iterations of the service loop.
 const LIST_DELAY: Duration = Duration::from_millis(300);
 
-/// What has happened to the stream in the blocks that the node has pruned.
+/// What has happened to the stream under protocol version 3, in blocks that the node has pruned.
 #[derive(Default)]
 struct Past {
+    /// Whether the chain has activated version 4 since.
+    is_upgraded: bool,
     /// The gateway of each batch.
     batches: Vec<Address>,
     tombstones: u8,
@@ -45,7 +47,11 @@ impl NodeRpc for ScriptedNode {
         let is_call = |selector| params[0]["data"].as_str().unwrap().starts_with(&Bytes::from(selector).to_string());
         let response = match method {
             "pervade_signingDomain" => json!(TypedDataDomain::default()),
-            "eth_getBlockByNumber" => json!({ "number": "0x1", "timestamp": U64::from(*self.time.lock()) }),
+            "eth_getBlockByNumber" => {
+                // A header's nonce starts with the protocol version minus one.
+                let nonce = B64::right_padding_from(&[0, if self.past.is_upgraded { 3 } else { 2 }]);
+                json!({ "number": "0x1", "timestamp": U64::from(*self.time.lock()), "nonce": nonce })
+            }
             "eth_blockNumber" | "eth_getTransactionCount" | "eth_estimateGas" => json!("0x1"),
             "eth_sendRawTransaction" => json!(B256::ZERO),
             "pervade_getRequests" => json!({ "requests": [] }),
@@ -69,6 +75,8 @@ impl NodeRpc for ScriptedNode {
                 let own = self.past.batches.iter().filter(|gateway| **gateway == asked);
                 json!(B256::with_last_byte(own.count() as u8))
             }
+            // The state does not know of a join under version 3.
+            "eth_call" if is_call(joinOfCall::SELECTOR) && self.past.is_upgraded => json!(Bytes::from(vec![0u8; 64])),
             "eth_call" if is_call(batchOfCall::SELECTOR) => {
                 let mut words = [B256::ZERO; 9];
                 words[2] = self.past.batches.last().unwrap().into_word();
@@ -158,17 +166,22 @@ async fn subscribes_only_with_the_registered_definition_and_shows_none_of_it() {
 }
 
 #[tokio::test]
-async fn notices_a_return_after_an_erasure_although_the_node_has_pruned_its_block() {
+async fn notices_a_return_under_version_3_after_an_erasure_although_the_node_has_pruned_its_block() {
     let own = own_key().address();
     let other = Address::repeat_byte(3);
     // In the controls, the stream has never left, has returned before the gateway's last batch, or has no erasure.
-    for (batches, tombstones, has_returned) in
-        [(vec![own, other], 1, true), (vec![own], 1, false), (vec![other, own], 1, false), (vec![own, other], 0, false)]
-    {
+    for (is_upgraded, batches, tombstones, has_returned) in [
+        (false, vec![own, other], 1, true),
+        (true, vec![own, other], 1, true),
+        (false, vec![own], 1, false),
+        (true, vec![own], 1, false),
+        (false, vec![other, own], 1, false),
+        (false, vec![own, other], 0, false),
+    ] {
         let journal = Journal::in_memory();
         let message = Message { time_ms: 5_000, ..Message::default() };
         journal.push_private(STREAM, [DeviceMessage { device_id: "a".into(), message }]).await;
-        let (node, status) = start_after(Past { batches, tombstones }, true, journal.clone());
+        let (node, status) = start_after(Past { is_upgraded, batches, tombstones }, true, journal.clone());
         *node.definition.lock() = Ok(Some(node.registered.clone()));
         until(&status, |status| !status.subscription_errors.is_empty()).await;
 

@@ -3,7 +3,10 @@ use alloy_primitives::{B256, U64, U256, hex, keccak256};
 use alloy_signer::SignerSync;
 use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{DeviceMessage, IThings, SigningDomain, digest};
-use pervade_tests::gateway::{BrokerProtocol, CliTestbed, GatewayProcess, allow, gateway_key, printed_id, wait_until};
+use pervade_tests::{
+    gateway::{BrokerProtocol, CliTestbed, GatewayProcess, allow, gateway_key, printed_id, wait_until},
+    harness::{parse_quantity, run_command},
+};
 use serde_json::{Value, json};
 use std::{fs, time::UNIX_EPOCH};
 
@@ -327,6 +330,144 @@ async fn long_stream_that_returns_to_a_gateway_that_was_down_gets_no_erased_read
 #[tokio::test(flavor = "multi_thread")]
 async fn long_stream_that_returns_to_a_gateway_without_its_journal_gets_no_erased_reading() -> eyre::Result<()> {
     check_return(true).await
+}
+
+/// A private fleet with enough devices that each of two gateways commits some of them.
+struct SharedFleet {
+    name: &'static str,
+    id: B256,
+}
+
+impl SharedFleet {
+    const DEVICES: usize = 8;
+
+    fn add(testbed: &CliTestbed, name: &'static str) -> eyre::Result<Self> {
+        let added = testbed.run(&format!(
+            "fleet add urn:{name}:{{{{N}}}} --private --mqtt BROKER/{name}/{{{{N}}}} --no-check --no-handover \
+             --gateway {} --mapping models/climate/json-sensor.mapping.json",
+            gateway_key(0).address()
+        ))?;
+        Ok(Self { name, id: printed_id(&added, "fleet")? })
+    }
+
+    async fn assign(&self, testbed: &CliTestbed, gateways: &[u32]) -> eyre::Result<()> {
+        let gateways = gateways.iter().map(|index| gateway_key(*index).address()).collect();
+        testbed.client().await?.things(&IThings::assignGatewaysCall { thing: self.id, gateways }).await.map(drop)
+    }
+
+    /// Publishes a temperature for every device.
+    async fn publish(&self, testbed: &CliTestbed, temperature: u8) -> eyre::Result<()> {
+        let payload = json!({ "temperature": temperature }).to_string();
+        for device in 0..Self::DEVICES {
+            testbed.publish(&format!("{}/{device}", self.name), &payload).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of readings with a temperature.
+    async fn count(&self, testbed: &CliTestbed, temperature: u8) -> eyre::Result<usize> {
+        let mut count = 0;
+        for device in 0..Self::DEVICES {
+            let id = format!("urn:{}:{device}", self.name);
+            let tag = testbed.node.rpc.call("pervade_getPrivateTag", json!([self.id, id])).await?;
+            // The node does not know a device before its first message.
+            let values = readings(testbed, serde_json::from_value(tag)?).await.unwrap_or_default();
+            count += values.iter().filter(|value| **value == Some(f64::from(temperature))).count();
+        }
+        Ok(count)
+    }
+
+    async fn wait_for(&self, testbed: &CliTestbed, temperature: u8, count: usize) -> eyre::Result<()> {
+        wait_until(self.name, async || Ok(self.count(testbed, temperature).await? >= count)).await
+    }
+}
+
+async fn wait_for_sources(gateway: &GatewayProcess, count: usize) -> eyre::Result<()> {
+    wait_until("the subscriptions", async || {
+        let status = gateway.status().await?;
+        let connected = status["sources"].as_array().into_iter().flatten().filter(|it| it["state"] == "connected");
+        Ok(status["head"] != 0 && status["lookups"] == 0 && connected.count() == count)
+    })
+    .await
+}
+
+/// Restarts the node without any of the blocks that it has now.
+async fn prune_all_blocks(testbed: &mut CliTestbed, datadir: &str) -> eyre::Result<()> {
+    let head = parse_quantity(&testbed.node.rpc.call("eth_blockNumber", json!([])).await?)?;
+    for _ in 0..320 {
+        testbed.node.rpc.call("evm_mine", json!([])).await?;
+    }
+    let prune = || {
+        let pruned = run_command(["datadir", "prune", "--datadir", datadir, "--keep", "10", "--keep-blocks", "300"])?;
+        assert!(pruned.status.success(), "{pruned:?}");
+        Ok(())
+    };
+    testbed.restart_after(prune).await?;
+
+    let rpc = &testbed.node.rpc;
+    assert!(parse_quantity(&rpc.call("eth_capabilities", json!([])).await?["receipts"]["oldestBlock"])? > head);
+    wait_until(
+        "the private store",
+        async || Ok(rpc.call("pervade_privateStatus", json!([])).await?["isSynced"] == true),
+    )
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_gateway_that_was_down_discards_only_the_backlogs_of_returns_although_its_node_has_pruned()
+-> eyre::Result<()> {
+    const ALL: usize = SharedFleet::DEVICES;
+    let dir = tempfile::tempdir()?;
+    let mut testbed = CliTestbed::start(dir.path(), BrokerProtocol::Mqtt).await?;
+    let config = allow("mqtt", "127.0.0.1", "127.0.0.1", testbed.broker.port()) + "[batch]\ndelay_ms = 200\n";
+    let mut first = GatewayProcess::start(&dir.path().join("first"), 0, testbed.node.rpc.url(), &config).await?;
+    let mut second = GatewayProcess::start(&dir.path().join("second"), 1, testbed.node.rpc.url(), &config).await?;
+
+    // Two fleets leave the first gateway and return, one of them after an erasure. The other two never leave it.
+    let erased = SharedFleet::add(&testbed, "erased")?;
+    let returned = SharedFleet::add(&testbed, "returned")?;
+    let stayed = SharedFleet::add(&testbed, "stayed")?;
+    let untouched = SharedFleet::add(&testbed, "untouched")?;
+    let fleets = [&erased, &returned, &stayed, &untouched];
+    wait_for_sources(&first, 4).await?;
+    first.kill()?;
+
+    erased.assign(&testbed, &[1]).await?;
+    returned.assign(&testbed, &[1]).await?;
+    stayed.assign(&testbed, &[0, 1]).await?;
+    wait_for_sources(&second, 3).await?;
+    for fleet in fleets {
+        fleet.publish(&testbed, 1).await?;
+    }
+    erased.wait_for(&testbed, 1, ALL).await?;
+    returned.wait_for(&testbed, 1, ALL).await?;
+    stayed.wait_for(&testbed, 1, 1).await?;
+    testbed.run(&format!("private erase {} --yes", erased.id))?;
+    erased.assign(&testbed, &[0, 1]).await?;
+    returned.assign(&testbed, &[0]).await?;
+    wait_for_sources(&second, 2).await?;
+    second.stop().await?;
+
+    Box::pin(prune_all_blocks(&mut testbed, &dir.path().join("node").display().to_string())).await?;
+    stayed.assign(&testbed, &[0, 1, 2]).await?;
+    stayed.assign(&testbed, &[0, 1]).await?;
+    assert!(stayed.count(&testbed, 1).await? < ALL, "some readings must wait for the first gateway");
+    first.restart().await?;
+    second.restart().await?;
+    wait_for_sources(&first, 4).await?;
+    wait_for_sources(&second, 2).await?;
+
+    // A new reading follows whatever a gateway commits of its backlog.
+    for fleet in fleets {
+        fleet.publish(&testbed, 2).await?;
+    }
+    let mut old_readings = Vec::new();
+    for fleet in fleets {
+        fleet.wait_for(&testbed, 2, ALL).await?;
+        old_readings.push((fleet.name, fleet.count(&testbed, 1).await?));
+    }
+    assert_eq!(old_readings, [("erased", 0), ("returned", ALL), ("stayed", ALL), ("untouched", ALL)]);
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
