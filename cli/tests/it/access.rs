@@ -144,12 +144,12 @@ fn long_node_serves_other_hosts_without_a_key_only_by_choice() {
     let port = network.validator_http;
     let arguments = "--config node.toml --port 0 --metrics 127.0.0.1:0";
     for flag in ["--http.addr 0.0.0.0", "--ws.addr 0.0.0.0", "--rpc.proxies 127.0.0.1", "--http.vhosts node.example"] {
-        let refused = run(dir, &format!("node {arguments} {flag}"));
-        let printed = String::from_utf8_lossy(&refused.stderr);
-        assert!(
-            !refused.status.success() && printed.contains(flag) && printed.contains("--rpc.auth=false"),
-            "{printed}"
-        );
+        let mut command = pervade(dir, &format!("node {arguments} --http.port {port} --ws.port {port} {flag}"));
+        let mut refused = Process::logged(&mut command, network.dir.path().join(format!("{flag}.log"))).unwrap();
+        assert!(refused.wait_for_port(port).is_err(), "the node serves without a key with {flag}");
+        let has_failed = refused.exit_status().unwrap().is_some_and(|status| !status.success());
+        let printed = refused.log();
+        assert!(has_failed && printed.contains(flag) && printed.contains("--rpc.auth=false"), "{printed}");
     }
 
     let local = fs::read_to_string(dir.join("node.toml")).unwrap();
@@ -279,6 +279,13 @@ impl RunningNode {
         u64::from_str_radix(response.split_once(r#""result":"0x"#)?.1.split('"').next()?, 16).ok()
     }
 
+    /// Checks that this new node gets no block, because its peer with this metrics port rejects it.
+    fn assert_is_rejected(&self, peer_metrics: u16) {
+        self.wait_until("it answers", || self.height().is_some());
+        self.wait_until("it is rejected or served", || rejections(peer_metrics) > 0 || self.height() > Some(0));
+        assert_eq!(self.height(), Some(0), "a node that no member lists has received blocks");
+    }
+
     /// Waits for a block, for as long as the node makes progress.
     fn wait_for_block(&self, number: u64) {
         loop {
@@ -336,8 +343,7 @@ fn long_trusted_node_gets_blocks_only_while_a_member_lists_it() {
     let validator = network.start_validator();
     validator.reload(&network.settings_that_trust_the_follower());
     let follower = network.start_follower("");
-    validator.wait_until("it rejects the follower", || network.rejections() > 0);
-    follower.wait_until("it serves an empty chain", || follower.height() == Some(0));
+    follower.assert_is_rejected(network.metrics);
 
     let is_cut_off = || {
         follower.wait_until("it is disconnected", || follower.is_zero("net_peerCount") == Some(true));
@@ -374,8 +380,7 @@ fn long_follower_passes_the_chain_to_a_stranger_only_if_it_is_opened() {
     fs::create_dir(dir.join("stranger")).unwrap();
     let arguments = "--chain ../genesis.json --datadir data --closed=false --addr 127.0.0.1 --port 0 --trusted-peers";
     let stranger = RunningNode::start(&dir.join("stranger"), stranger_http, &format!("{arguments} {}", peer.trim()));
-    follower.wait_until("it rejects the stranger", || rejections(metrics) > 0);
-    stranger.wait_until("it serves an empty chain", || stranger.height() == Some(0));
+    stranger.assert_is_rejected(metrics);
 
     follower.reload("closed = false");
     stranger.wait_for_block(1);
@@ -395,9 +400,10 @@ fn long_upgraded_node_names_an_unlisted_trusted_peer_before_it_cuts_it_off() {
     // Release 0.4.0 did not write this file.
     fs::remove_file(dir.join("data/peers-checked")).unwrap();
     let refused = network.spawn_validator();
-    refused.wait_until("it refuses to start", || refused.log().contains("`pervade member add-node`"));
+    let names_the_fix = || refused.log().contains("`pervade member add-node`");
+    refused.wait_until("it refuses or starts", || names_the_fix() || refused.height().is_some());
+    assert_eq!(refused.height(), None, "the node has started without its trusted peer");
     assert!(refused.log().contains(&format!("no member lists {}", network.follower)), "{}", refused.log());
-    assert_eq!(refused.height(), None);
     drop(refused);
 
     let allowed = format!("allowed-peers = [\"{}\"", network.follower);
