@@ -515,6 +515,22 @@ async fn long_the_review_objects_if_pruned_blocks_can_have_a_meters_last_reading
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_review_objects_to_a_mapping_with_which_the_meter_has_not_reported() {
+    let mut homes = Homes::new(PUBLIC, |_| ()).await;
+    homes.market.wait_until(31 * 60);
+    homes.report((6..=30).step_by(6).map(|hour| (1, hour, 2 * hour))).await;
+
+    for (mapping, is_unseen) in [(homes.mapping, false), (homes.other_mapping, true)] {
+        let mut offer = homes.offer("2100-01-03T00:00:00Z", [1]);
+        offer["sources"][0]["mapping"] = json!(mapping);
+        let request = json!({"offer": offer, "account": signer().address()});
+        let review: AgreementReview = homes.market.call("pervade_draftAgreement", request).await;
+        let severity = review.findings.iter().find(|it| it.code == "unseen-source").map(|it| it.severity);
+        assert_eq!(severity, is_unseen.then_some(FindingSeverity::Override), "{:#?}", review.findings);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_offer_can_name_an_arbiter_whose_admission_has_yet_to_take_effect() {
     let homes = Homes::new(PUBLIC, |_| ()).await;
     let fixture = &homes.market.fixture;
@@ -545,7 +561,13 @@ async fn a_large_offer_shares_each_of_its_devices_only_for_the_time_of_its_item(
     let mut homes = Homes::new(PRIVATE, |_| ()).await;
     homes.report((11..=29).map(|device| (device, 0, 0))).await;
     let market = &homes.market;
-    let id = market.agree_to_file(homes.offer("2100-01-02T00:00:00Z", 11..=27)).await;
+    let offer = homes.offer("2100-01-02T00:00:00Z", 11..=27);
+    let request = json!({"offer": offer, "account": signer().address()});
+    let review: AgreementReview = market.call("pervade_draftAgreement", request).await;
+    let shares_more = review.findings.iter().any(|it| matches!(it.code.as_str(), "wide-access" | "shared-fleet"));
+    assert!(!shares_more, "{:#?}", review.findings);
+
+    let id = market.agree_to_file(offer).await;
     // Returns the hours for which the customer reads each of some devices, and the number of all that it reads.
     let shared = || {
         let readers = market.fixture.state().readers(market.fixture.stream).unwrap();
