@@ -178,9 +178,9 @@ fn long_private_device_is_commanded_erased_and_shared_only_as_intended() {
     let before = UNIX_EPOCH.elapsed().unwrap().as_secs();
     let start = |flags: &str| {
         let line = site.run(&format!("thing credential urn:example:lock:front{flags}"));
-        line.trim().split_once("period:").unwrap().1.trim_end_matches('-').parse::<u64>().unwrap()
+        line.trim().split_once("period:").map_or(0, |(_, period)| period.trim_end_matches('-').parse::<u64>().unwrap())
     };
-    assert!(start("") >= before);
+    assert!(start("") >= before, "the key shows earlier readings");
     assert_eq!(start(" --from 2023-11-14"), 1_699_920_000);
 
     site.refuses(&format!("private erase {fleet} --device urn:example:lock:fornt --yes"), "mistyped");

@@ -499,7 +499,6 @@ fn a_gap_of_ten_minutes_is_forgiven_and_a_longer_one_is_held() {
 #[test]
 fn forty_five_missing_minutes_hide_neither_a_frozen_start_nor_a_warm_spell() {
     let default = Agreement::example("cold-chain", |_| ());
-    let released = Agreement::released_shipment();
     // Nine readings at 30 °C cost 15 minutes at 100.00 per hour, and 500.00 for the mean.
     for (readings, degrees, owed) in [(0..=8, -4, 0), (20..=28, 30, 147_500)] {
         let probe = || spell(readings.clone(), degrees);
@@ -507,7 +506,7 @@ fn forty_five_missing_minutes_hide_neither_a_frozen_start_nor_a_warm_spell() {
         assert_eq!(default.pay(&[messages(arriving(60)), messages(probe())]), (owed, 0));
         let (range, paid) = outcome(&default, &withheld);
         assert!(range.contains(&owed) && paid <= owed, "{range:?}");
-        assert_eq!(released.pay(&withheld), PAID);
+        assert_eq!(Agreement::released_shipment().pay(&withheld), PAID);
     }
 }
 

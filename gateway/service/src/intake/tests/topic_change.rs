@@ -168,8 +168,9 @@ async fn long_messages_that_wait_for_the_old_topic_are_published_first() {
         assert!(site.publish("old/1", "a") && site.publish("old/1", "b"));
 
         site.assign(Some(new)).await;
-        assert!(!site.publish("old/1", "late"), "{old} still has a session");
+        let has_session = site.publish("old/1", "late");
         assert_eq!(site.payloads_until("new/1", "c").await, ["a", "b", "c"], "{old}");
+        assert!(!has_session, "{old} still has a session");
     }
 }
 
