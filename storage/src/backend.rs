@@ -6,6 +6,7 @@ use crate::{
     batch::DatabaseBatch,
     codec::key::after_prefix,
     columns::Column,
+    manifest::ManifestMarker,
     memory_disk::{MemoryDisk, RecordChange},
     records::{MemoryIterator, Record, RecordIterator},
 };
@@ -21,6 +22,8 @@ const FRAMING_BYTES: usize = 12;
 /// An open database.
 pub(crate) struct Database {
     engine: Engine,
+    /// The marker of a writable RocksDB. It is dropped after the engine, so that it records the last flush.
+    manifest: Option<Mutex<ManifestMarker>>,
     read_only: bool,
     failure: Mutex<FailureState>,
     reads: AtomicU64,
@@ -68,7 +71,12 @@ impl Database {
     }
 
     fn with_engine(engine: Engine, read_only: bool) -> Self {
-        Self { engine, read_only, failure: Mutex::default(), reads: AtomicU64::new(0), puts: AtomicU64::new(0) }
+        let manifest = match &engine {
+            Engine::Rocks(rocks) if !read_only => Some(Mutex::new(ManifestMarker::new(rocks.path()))),
+            Engine::Rocks(_) | Engine::Memory(_) => None,
+        };
+        let failure = Mutex::default();
+        Self { engine, manifest, read_only, failure, reads: AtomicU64::new(0), puts: AtomicU64::new(0) }
     }
 
     /// Returns the RocksDB instance for maintenance and statistics, or `None` in a simulation.
@@ -166,7 +174,11 @@ impl Database {
             }
             Engine::Memory(disk) => disk.write(memory_batch(&batch), sync),
         };
-        written.inspect_err(|error| self.fail(error.to_string()))
+        written.inspect_err(|error| self.fail(error.to_string()))?;
+        if sync {
+            self.update_manifest_marker();
+        }
+        Ok(())
     }
 
     /// Makes all unsynced writes durable.
@@ -176,7 +188,15 @@ impl Database {
             Engine::Rocks(rocks) => rocks.flush_wal(true).map_err(StorageError::database("sync")),
             Engine::Memory(disk) => disk.sync(),
         };
-        synced.inspect_err(|error| self.fail(error.to_string()))
+        synced.inspect_err(|error| self.fail(error.to_string()))?;
+        self.update_manifest_marker();
+        Ok(())
+    }
+
+    fn update_manifest_marker(&self) {
+        if let Some(marker) = &self.manifest {
+            marker.lock().update();
+        }
     }
 
     /// Flushes the memtables and waits for compactions to finish.

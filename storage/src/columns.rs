@@ -306,6 +306,8 @@ pub(crate) fn database_options(options: &StorageOptions) -> Options {
     // A torn final record is expected after a power loss. Any further loss is detected by comparing the head with the
     // durable-head marker.
     database.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
+    // Columns are flushed one by one, so the loss of an earlier log would leave a hole in some of them, and keep the head.
+    database.set_track_and_verify_wals_in_manifest(true);
     database.set_log_level(LogLevel::Warn);
     database.set_keep_log_file_num(LOG_FILES);
     database.set_max_log_file_size(LOG_FILE_BYTES_MAX);

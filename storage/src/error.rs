@@ -204,8 +204,8 @@ pub enum StorageError {
 }
 
 /// The advice for a damaged database.
-const REPAIR: &str = "stop the node, and move only the \"db\" subdirectory of the data directory away so that the node \
-                      syncs the chain again";
+pub(crate) const REPAIR: &str = "stop the node, and move only the \"db\" subdirectory of the data directory away so \
+                                 that the node syncs the chain again";
 
 /// Returns the recovery advice for a RocksDB error. RocksDB does not always name the corrupt file itself.
 fn recovery_hint(error: &rocksdb::Error) -> String {

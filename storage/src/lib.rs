@@ -23,6 +23,7 @@
 //! - A block is durable before it becomes visible. No visible block is lost in a crash or power loss.
 //! - All columns share one ordered write-ahead log, so a crash preserves a prefix of the writes. The state is therefore
 //!   never ahead of the head. If it is behind, the caller re-executes the [`Storage::blocks_to_replay`].
+//! - A directory whose logs or manifest have lost writes from the middle of that order is refused, so no index has holes.
 //! - A [`StateView`] is unaffected by later commits, and one is available for every block in the history window.
 //! - An update has the same state root as a Merkle Patricia trie built from scratch. Its cost depends on the size of
 //!   the update, not of the state: upper branches are cached, leaves are rebuilt from the flat state, and any other

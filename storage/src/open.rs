@@ -8,8 +8,9 @@
 //! <datadir>/remains   an incomplete database that is being deleted
 //! ```
 //!
-//! Opening checks, in order: the rules, the format version, the lock, the genesis hash, the head against the
-//! durable-head marker, the head against its header, and the state against the head.
+//! Opening checks, in order: the rules, the format version, the length of RocksDB's manifest, the lock, the sizes of
+//! the earlier write-ahead logs, the genesis hash, the head against the durable-head marker, the head against its
+//! header, and the state against the head.
 use crate::{
     HistoryMode, RulesStamp, StorageError, StorageOptions,
     backend::Database,
@@ -18,6 +19,7 @@ use crate::{
     columns::{Column, block_cache, database_options},
     directory::{Markers, Store},
     durable_head::{DurableHeadFile, DurableHeadMarker},
+    error::REPAIR,
     genesis, manifest,
     memory_disk::MemoryDisk,
     observations::ObservationsState,
@@ -285,6 +287,7 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
         // RocksDB syncs the entries within its directory, but not the directory's own entry.
         File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)?;
         if !exists {
+            manifest::remove_marker(&path).map_err(failed)?;
             stamp::write_blank(dir)?;
         }
     }
@@ -303,6 +306,10 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
     let stored =
         list().or_else(|error| if error.kind() == ErrorKind::Corruption && repair() { list() } else { Err(error) });
     let stored = stored.map_err(|error| open_error(error, dir))?;
+    // This precedes the opening, which would delete the tables that a truncated manifest no longer lists.
+    if exists {
+        manifest::check_length(&path)?;
+    }
     let describe = |column: Column| Ok(ColumnFamilyDescriptor::new(column.name(), column.options(&cache)?));
     let mut columns = Column::ALL.into_iter().map(describe).collect::<Result<Vec<_>, StorageError>>()?;
     columns.extend(unknown_columns(stored));
@@ -323,15 +330,16 @@ fn unknown_columns(stored: Vec<String>) -> impl Iterator<Item = ColumnFamilyDesc
 
 fn open_error(error: rocksdb::Error, dir: &Path) -> StorageError {
     let message = error.as_ref();
-    let corrupt = || StorageError::Corrupt { column: "database", reason: format!("{}: {message}", dir.display()) };
+    let reason = format!("{}: {}; {REPAIR}", dir.display(), message.trim_end_matches('.'));
+    let corrupt = StorageError::Corrupt { column: "database", reason };
     match error.kind() {
         // RocksDB has no error kind for a held lock, so match the file name in the message.
         ErrorKind::IOError if message.contains("/LOCK") && message.to_lowercase().contains("lock") => {
             StorageError::DataDirectoryInUse { path: dir.into() }
         }
-        ErrorKind::Corruption => corrupt(),
+        ErrorKind::Corruption => corrupt,
         // A truncated manifest has lost the records of its last columns.
-        ErrorKind::InvalidArgument if message.contains("Column family not found") => corrupt(),
+        ErrorKind::InvalidArgument if message.contains("Column family not found") => corrupt,
         _ => StorageError::Database { operation: "open", source: error },
     }
 }
