@@ -69,6 +69,8 @@ impl Alarm {
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
     all: BTreeMap<u64, Alarm>,
+    /// The thing and the number of each alarm.
+    by_thing: BTreeSet<(B256, u64)>,
     open: BTreeMap<AlarmKey, u64>,
     /// The number of the open alarms that report silence.
     silences: u32,
@@ -86,6 +88,18 @@ impl Alarms {
 
     pub(super) fn newest_first(&self) -> impl Iterator<Item = &Alarm> {
         self.all.values().rev()
+    }
+
+    /// Returns the alarms that can be of a thing and in a state, newest first. The caller must still check each one.
+    pub(super) fn candidates(&self, thing: Option<B256>, is_open: Option<bool>) -> impl Iterator<Item = &Alarm> {
+        let numbers: Option<BTreeSet<u64>> = match (thing, is_open) {
+            (Some(thing), _) => Some(self.by_thing.range((thing, 0)..=(thing, u64::MAX)).map(|it| it.1).collect()),
+            (None, Some(true)) => Some(self.open.values().copied().collect()),
+            (None, _) => None,
+        };
+        let all = numbers.is_none().then(|| self.newest_first());
+        let some = numbers.unwrap_or_default().into_iter().rev().filter_map(move |number| self.all.get(&number));
+        all.into_iter().flatten().chain(some)
     }
 
     pub(super) fn count(&self) -> usize {
@@ -126,6 +140,7 @@ impl Alarms {
         } else {
             self.cleared.insert(self.next);
         }
+        self.by_thing.insert((alarm.key.thing, self.next));
         self.all.insert(self.next, alarm);
         self.next += 1;
     }
@@ -145,6 +160,7 @@ impl Alarms {
         while self.all.len() > self.capacity {
             let Some(number) = self.cleared.pop_first() else { return self.all.values().next().map(|alarm| alarm.key) };
             if let Some(forgotten) = self.all.remove(&number) {
+                self.by_thing.remove(&(forgotten.key.thing, number));
                 self.omit_before(forgotten.block.saturating_add(1));
             }
         }

@@ -1,5 +1,6 @@
 //! Groups the positions of things into the cells of a grid, so that a map has a bounded number of markers.
 use super::{
+    index::Group,
     rows::{Counts, Selection},
     table::{Catalog, CatalogEntry},
     values::Position,
@@ -8,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// The maximum number of cells along each side of a map.
 pub(super) const CELLS_MAX: u32 = 64;
+/// The number of entries that a scan reads in the time of one step through the sorted positions.
+const ENTRIES_PER_STEP: usize = 8;
 
 /// An area in degrees, including its edges.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -84,13 +87,56 @@ pub(super) struct Markers<'a> {
     pub(super) clusters: Vec<Cluster<'a>>,
 }
 
+/// Returns the entries that decide a map, and maybe others, in the order of the catalog.
+pub(super) fn candidates<'a>(
+    catalog: &'a Catalog,
+    selection: &Selection,
+    view: Bounds,
+) -> impl Iterator<Item = &'a CatalogEntry> + use<'a> {
+    let places = visible_and_outermost(catalog, selection, view);
+    let scanned = places.is_none().then(|| selection.candidates(catalog, Some(Group::Located)));
+    let found = places.into_iter().flatten().map(move |place| &catalog.entries()[place]);
+    scanned.into_iter().flatten().chain(found)
+}
+
+/// Returns the places of the things that may be in view, and of those that set the extent. Returns `None` if a scan of
+/// the selected things is quicker.
+fn visible_and_outermost(catalog: &Catalog, selection: &Selection, view: Bounds) -> Option<Vec<usize>> {
+    if selection.thing.is_some() {
+        return None;
+    }
+    let steps_max = selection.group(catalog, Some(Group::Located))?.len() / ENTRIES_PER_STEP;
+
+    // Either band has all visible things. Walking both at once finds the shorter one for the price of that one.
+    let [latitudes, longitudes] = catalog.index().bands(Some(view));
+    let steps = latitudes.clone().zip(longitudes.clone()).take(steps_max).count();
+    if steps == steps_max {
+        return None;
+    }
+    let shorter = if latitudes.clone().nth(steps).is_none() { latitudes } else { longitudes };
+    let mut places = Vec::from_iter(shorter.map(|(_, place)| *place));
+
+    let is_selected = |place: &usize| {
+        let entry = &catalog.entries()[*place];
+        selection.covers(entry) && selection.accepts_state(entry)
+    };
+    for band in catalog.index().bands(selection.bounds) {
+        let ascending = band.map(|(_, place)| *place);
+        places.push(ascending.clone().take(steps_max).find(is_selected)?);
+        places.push(ascending.rev().take(steps_max).find(is_selected)?);
+    }
+    places.sort_unstable();
+    places.dedup();
+    Some(places)
+}
+
 pub(super) fn markers<'a>(catalog: &'a Catalog, selection: &Selection, grid: Grid) -> Markers<'a> {
     let view = grid.view;
     let across = Axis::new(view.west, view.east, grid.columns);
     let up = Axis::new(view.south, view.north, grid.rows);
     let mut cells: Vec<Option<Cluster<'a>>> = vec![None; across.cells * up.cells];
     let mut extent = None;
-    for entry in catalog.entries() {
+    for entry in candidates(catalog, selection, view) {
         let is_selected = |_: &Position| selection.covers(entry) && selection.accepts_state(entry);
         let Some(at) = entry.values.position.filter(is_selected) else { continue };
         extent.get_or_insert(Bounds::at(at)).extend(at);

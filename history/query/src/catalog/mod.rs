@@ -9,6 +9,7 @@
 //! and then follows the chain. Logs only tell the follower what to read again, and the state decides what is listed.
 mod alarms;
 mod follower;
+mod index;
 mod map;
 mod private;
 mod query;

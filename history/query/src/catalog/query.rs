@@ -1,9 +1,10 @@
-//! The queries of the catalog. Each scans it once, and returns a bounded result.
+//! The queries of the catalog. Each reads the entries that its criteria can select, and returns a bounded result.
 //!
 //! A result borrows from the locked catalog, so it is returned as JSON.
 use super::{
     CatalogHandle,
     alarms::{Alarm, AlarmKind, AlarmStream},
+    index::Group,
     map::{self, Bounds, Cluster, Grid},
     private,
     rows::{self, Counts, Order, Selection, SortKey},
@@ -260,7 +261,7 @@ pub fn fleets(
 
     // The shared catalog has no private fleets, so they are read for each call that may see them.
     let mut private_fleets = Catalog::default();
-    let mut private_counts = B256Map::default();
+    let mut private_counts: B256Map<Counts> = B256Map::default();
     if let Some(mut view) = PrivateView::if_available(stores, query.has_private_role) {
         let started = Instant::now();
         private_fleets = private::fleets(&mut view)?;
@@ -270,23 +271,15 @@ pub fn fleets(
     }
 
     let catalog = read(shared)?;
-    let public_fleets = catalog.candidates(Sketch::of_text(&selection.text).of_fleet());
+    let public_fleets = catalog.candidates(catalog.smallest([Group::Fleets]), Sketch::of_text(&selection.text));
     let found: Vec<_> = public_fleets.chain(private_fleets.entries()).filter(is_listed).collect();
     let total = found.len();
     let page = rows::sorted_range(found, query.range(), |one, other| rows::by_name(one, other));
 
-    let mut counts: B256Map<Counts> = page.iter().map(|fleet| (fleet.thing, Counts::default())).collect();
-    counts.extend(private_counts);
-    let counted: &[CatalogEntry] = if page.is_empty() { &[] } else { catalog.entries() };
-    for entry in counted.iter().filter(|entry| instances.covers(entry) && instances.accepts_state(entry)) {
-        if let Some(counts) = entry.registration.fleet.and_then(|fleet| counts.get_mut(&fleet)) {
-            counts.add(entry, instances.recent_ms);
-        }
-    }
-
-    let fleets = page.into_iter().map(|fleet| FleetJson {
-        name: NameJson::of(fleet),
-        counts: counts.get(&fleet.thing).copied().unwrap_or_default(),
+    let fleets = page.into_iter().map(|fleet| {
+        let private = private_counts.get(&fleet.thing).copied();
+        let counts = private.unwrap_or_else(|| rows::count_instances(&catalog, &instances, fleet.thing));
+        FleetJson { name: NameJson::of(fleet), counts }
     });
     respond(&catalog, FleetsJson { total, fleets: fleets.collect() })
 }
@@ -330,7 +323,7 @@ pub(super) fn alarm_page(catalog: &Catalog, query: &CatalogQuery) -> Result<Box<
     let is_wanted = |alarm: &&Alarm| {
         query.open.is_none_or(|is_open| is_open == alarm.is_open) && (!query.unresolved || alarm.is_unresolved())
     };
-    for alarm in catalog.alarms.newest_first().filter(is_wanted) {
+    for alarm in catalog.alarms.candidates(query.thing, query.open).filter(is_wanted) {
         let Some(name) = NameJson::of_alarm(catalog, alarm, &selection) else { continue };
         if range.contains(&page.total) {
             page.alarms.push(AlarmJson {

@@ -1,5 +1,6 @@
 //! Filters, counts and sorts the things of the catalog.
 use super::{
+    index::Group,
     map::Bounds,
     sketch::Sketch,
     table::{Catalog, CatalogEntry, Status},
@@ -7,7 +8,7 @@ use super::{
 };
 use alloy_primitives::{Address, B256};
 use serde::{Deserialize, Serialize};
-use std::{cmp::Ordering, ops::Range};
+use std::{cmp::Ordering, collections::BTreeSet, ops::Range};
 
 /// The criteria that select things. Fleets never match.
 #[derive(Debug, Default)]
@@ -25,6 +26,25 @@ pub(super) struct Selection {
 }
 
 impl Selection {
+    /// Returns the smallest group that has all the selected things of the group `within`, if any group does.
+    pub(super) fn group<'a>(&self, catalog: &'a Catalog, within: Option<Group>) -> Option<&'a BTreeSet<usize>> {
+        let located = self.bounds.map(|_| Group::Located);
+        let groups = [within, self.fleet.map(Group::InstancesOf), self.owner.map(Group::OwnedBy), located];
+        catalog.smallest(groups.into_iter().flatten())
+    }
+
+    /// Returns the entries that a query must read to find the selected things, or those of them in the group `within`.
+    pub(super) fn candidates<'a>(
+        &self,
+        catalog: &'a Catalog,
+        within: Option<Group>,
+    ) -> impl Iterator<Item = &'a CatalogEntry> + use<'a> {
+        let only = self.thing.and_then(|thing| catalog.get(&thing));
+        let group = self.group(catalog, within);
+        let searched = self.thing.is_none().then(|| catalog.candidates(group, Sketch::of_text(&self.text)));
+        searched.into_iter().flatten().chain(only)
+    }
+
     /// Returns whether a thing meets all criteria other than those on its status and alarms.
     pub(super) fn covers(&self, entry: &CatalogEntry) -> bool {
         let registration = &entry.registration;
@@ -174,9 +194,7 @@ pub(super) struct Rows<'a> {
 pub(super) fn rows<'a>(catalog: &'a Catalog, selection: &Selection, order: &Order, range: Range<usize>) -> Rows<'a> {
     let mut counts = Counts::default();
     let mut found = Vec::new();
-    let only = selection.thing.and_then(|thing| catalog.get(&thing));
-    let searched = selection.thing.is_none().then(|| catalog.candidates(Sketch::of_text(&selection.text)));
-    for entry in searched.into_iter().flatten().chain(only).filter(|entry| selection.covers(entry)) {
+    for entry in selection.candidates(catalog, None).filter(|entry| selection.covers(entry)) {
         counts.add(entry, selection.recent_ms);
         if selection.accepts_state(entry) {
             found.push(order.keyed(entry, selection.recent_ms));
@@ -185,4 +203,16 @@ pub(super) fn rows<'a>(catalog: &'a Catalog, selection: &Selection, order: &Orde
     let total = found.len();
     let page = sorted_range(found, range, |one, other| order.compare(one, other));
     Rows { counts, total, entries: page.into_iter().map(|keyed| keyed.entry).collect() }
+}
+
+/// Counts the selected instances of a fleet.
+pub(super) fn count_instances(catalog: &Catalog, selection: &Selection, fleet: B256) -> Counts {
+    let mut counts = Counts::default();
+    // The index cannot intersect groups, and a smaller one would be read again for each fleet of a page.
+    for entry in catalog.candidates(catalog.smallest([Group::InstancesOf(fleet)]), Sketch::default()) {
+        if selection.covers(entry) && selection.accepts_state(entry) {
+            counts.add(entry, selection.recent_ms);
+        }
+    }
+    counts
 }

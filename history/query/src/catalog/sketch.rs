@@ -1,9 +1,9 @@
 //! [`Sketch`]: 16 bytes that stand for an entry of the catalog, so that a search reads few entries.
 
-/// The bit that marks a fleet. Each of the lower ones stands for some sequences of three bytes.
-const FLEET_BIT: u32 = u128::BITS - 1;
+/// The number of bits in use, each of which stands for some sequences of three bytes. It is prime, so all three count.
+const BITS: u32 = u128::BITS - 1;
 
-/// A Bloom filter of an entry's text and kind, or of what a search requires of them. The default requires nothing.
+/// A Bloom filter of an entry's text, or of what a search requires of it. The default requires nothing.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Sketch(u128);
 
@@ -12,14 +12,9 @@ impl Sketch {
     pub(super) fn of_text(text: &str) -> Self {
         let mut bits = 0;
         for three in text.as_bytes().windows(3) {
-            bits |= 1 << (u32::from_le_bytes([three[0], three[1], three[2], 0]) % FLEET_BIT);
+            bits |= 1 << (u32::from_le_bytes([three[0], three[1], three[2], 0]) % BITS);
         }
         Self(bits)
-    }
-
-    /// Adds the mark of a fleet.
-    pub(super) const fn of_fleet(self) -> Self {
-        Self(self.0 | 1 << FLEET_BIT)
     }
 
     /// Returns whether an entry with this sketch can match a search.

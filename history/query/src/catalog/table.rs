@@ -2,6 +2,7 @@
 use super::{
     ALARMS_MAX, THINGS_MAX,
     alarms::{Alarm, AlarmKey, AlarmKind, Alarms},
+    index::{CatalogIndex, Group},
     sketch::Sketch,
     values::{LatestValue, LatestValues},
 };
@@ -10,6 +11,7 @@ use alloy_primitives::{
     map::{B256Map, B256Set},
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The facts about a thing or fleet that come from the registry.
 #[derive(Debug, Clone, Default)]
@@ -94,6 +96,7 @@ pub(super) struct Catalog {
     /// The sketch of each entry, in the same order.
     sketches: Vec<Sketch>,
     places: B256Map<usize>,
+    index: CatalogIndex,
     /// The retired things that have alarms, without their values.
     retired: B256Map<CatalogEntry>,
     things_max: usize,
@@ -112,18 +115,34 @@ impl Default for Catalog {
 
 impl Catalog {
     pub(super) fn new(things_max: usize, alarms: Alarms) -> Self {
-        let (entries, sketches, places, retired) = Default::default();
-        Self { entries, sketches, places, retired, things_max, alarms, is_loading: true, is_truncated: false }
+        let (entries, sketches, places, index, retired) = Default::default();
+        Self { entries, sketches, places, index, retired, things_max, alarms, is_loading: true, is_truncated: false }
     }
 
     pub(super) fn entries(&self) -> &[CatalogEntry] {
         &self.entries
     }
 
-    /// Returns the entries that can match a search. The caller must still check each one.
-    pub(super) fn candidates(&self, wanted: Sketch) -> impl Iterator<Item = &CatalogEntry> {
-        let all = self.sketches.iter().zip(&self.entries);
-        all.filter(move |(sketch, _)| sketch.covers(wanted)).map(|(_, entry)| entry)
+    pub(super) const fn index(&self) -> &CatalogIndex {
+        &self.index
+    }
+
+    /// Returns the places of the smallest of some groups, which include all that the groups have in common.
+    pub(super) fn smallest(&self, groups: impl IntoIterator<Item = Group>) -> Option<&BTreeSet<usize>> {
+        groups.into_iter().map(|group| self.index.members(group)).min_by_key(|members| members.len())
+    }
+
+    /// Returns the entries that can match a search, among some places or else among all. The caller must still check
+    /// each one.
+    pub(super) fn candidates<'a>(
+        &'a self,
+        places: Option<&'a BTreeSet<usize>>,
+        wanted: Sketch,
+    ) -> impl Iterator<Item = &'a CatalogEntry> {
+        let all = if places.is_none() { self.sketches.as_slice() } else { &[] };
+        let all = all.iter().zip(&self.entries).filter(move |(sketch, _)| sketch.covers(wanted));
+        let some = places.into_iter().flatten().filter(move |place| self.sketches[**place].covers(wanted));
+        all.map(|(_, entry)| entry).chain(some.map(move |place| &self.entries[*place]))
     }
 
     pub(super) fn get(&self, thing: &B256) -> Option<&CatalogEntry> {
@@ -153,9 +172,10 @@ impl Catalog {
         }
         if let Some(&place) = self.places.get(&thing) {
             let entry = &mut self.entries[place];
+            self.index.remove(place, entry);
             entry.register(registration);
-            let sketch = Sketch::of_text(&entry.search);
-            self.sketches[place] = if entry.registration.is_fleet { sketch.of_fleet() } else { sketch };
+            self.index.insert(place, entry);
+            self.sketches[place] = Sketch::of_text(&entry.search);
         }
     }
 
@@ -177,7 +197,10 @@ impl Catalog {
         let Some(place) = self.places.remove(thing) else { return };
         let removed = self.entries.swap_remove(place);
         self.sketches.swap_remove(place);
+        self.index.remove(place, &removed);
         if let Some(moved) = self.entries.get(place) {
+            self.index.remove(self.entries.len(), moved);
+            self.index.insert(place, moved);
             self.places.insert(moved.thing, place);
         }
         if removed.has_alarms {
@@ -187,16 +210,20 @@ impl Catalog {
 
     /// Offers a value to a thing. Other sources are ignored.
     pub(super) fn observe(&mut self, source: &B256, value: LatestValue) {
-        if let Some(entry) = self.get_mut(source) {
-            entry.values.offer(value);
-        }
+        self.change_values(source, |values| values.offer(value));
     }
 
     /// Forgets the latest values of a thing.
     pub(super) fn clear_values(&mut self, thing: &B256) {
-        if let Some(entry) = self.get_mut(thing) {
-            entry.values = LatestValues::default();
-        }
+        self.change_values(thing, |values| *values = LatestValues::default());
+    }
+
+    fn change_values(&mut self, thing: &B256, change: impl FnOnce(&mut LatestValues)) {
+        let Some(&place) = self.places.get(thing) else { return };
+        let values = &mut self.entries[place].values;
+        let before = values.position;
+        change(values);
+        self.index.relocate(place, before, values.position);
     }
 
     /// Records an alarm of a listed or retired thing, or of a private device. An open one replaces the previous alarm

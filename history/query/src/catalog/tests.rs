@@ -2,9 +2,10 @@
 use super::{
     VALUES_MAX,
     alarms::{Alarm, AlarmKey, AlarmKind, Alarms},
-    map::{Bounds, CELLS_MAX, Grid, markers},
+    index::Group,
+    map::{self, Bounds, CELLS_MAX, Grid, markers},
     query::{CatalogQuery, PAGE_MAX, alarm_page},
-    rows::{Order, Selection, SortKey, rows},
+    rows::{Counts, Order, Selection, SortKey, count_instances, rows},
     sketch::Sketch,
     table::{Catalog, Registration, Status},
     values::{Column, LatestValue, LatestValues, Reading, to_float},
@@ -61,6 +62,14 @@ fn trucks(mut catalog: Catalog, count: usize) -> Catalog {
     catalog
 }
 
+fn fleet(number: u8) -> B256 {
+    B256::repeat_byte(0xf0 + number)
+}
+
+fn instance(fleet_number: u8, owner: u8) -> Registration {
+    Registration { fleet: Some(fleet(fleet_number)), owner: Address::repeat_byte(owner), ..Default::default() }
+}
+
 fn alarm(thing: usize, kind: AlarmKind, block: u64) -> Alarm {
     let key = AlarmKey { thing: name(thing), trigger: kind as u64, subject: name(thing) };
     let contract = Address::ZERO;
@@ -107,6 +116,49 @@ proptest! {
             let inside = Selection { bounds: Some(cluster.bounds), ..Default::default() };
             prop_assert_eq!(rows(&catalog, &inside, &Order::default(), 0..0).counts, cluster.counts);
         }
+    }
+
+    #[test]
+    fn index_finds_what_a_scan_finds_after_any_changes(
+        changes in prop::collection::vec((0_usize..120, 0_u8..12, -20_i32..20, -20_i32..20), 0..600),
+        (of_fleet, owner, has_bounds) in (prop::option::of(0_u8..2), prop::option::of(0_u8..2), any::<bool>()),
+        (west, width) in (-20_i32..20, -1_i32..4),
+    ) {
+        let mut catalog = trucks(Catalog::default(), 120);
+        for (time_ms, (thing, kind, latitude, longitude)) in (1_u64..).zip(changes) {
+            match kind {
+                0..4 => catalog.put(name(thing), instance(kind / 2, kind % 2)),
+                4 => catalog.remove(&name(thing)),
+                5 => catalog.clear_values(&name(thing)),
+                _ => {
+                    let mut moved = position(latitude, longitude);
+                    moved.time_ms = time_ms;
+                    catalog.observe(&name(thing), moved);
+                }
+            }
+        }
+        let selection = Selection {
+            fleet: of_fleet.map(fleet),
+            owner: owner.map(Address::repeat_byte),
+            bounds: has_bounds.then_some(Bounds { south: -10.0, east: 10.0, ..Bounds::WORLD }),
+            ..Default::default()
+        };
+        let selected = Vec::from_iter(catalog.entries().iter().filter(|entry| selection.covers(entry)));
+        prop_assert_eq!(rows(&catalog, &selection, &Order::default(), 0..0).total, selected.len());
+
+        let mut instances = Counts::default();
+        for entry in selected.iter().filter(|entry| entry.registration.fleet == Some(fleet(0))) {
+            instances.add(entry, 0);
+        }
+        prop_assert_eq!(count_instances(&catalog, &selection, fleet(0)), instances);
+
+        let positions = Vec::from_iter(selected.iter().filter_map(|entry| entry.values.position));
+        let view = Bounds { west: f64::from(west), east: f64::from(west + width), ..Bounds::WORLD };
+        let found = markers(&catalog, &selection, Grid { view, columns: 2, rows: 2 });
+        let shown = found.clusters.iter().map(|cluster| cluster.counts.things as usize).sum::<usize>();
+        prop_assert_eq!(shown, positions.iter().filter(|at| view.contains(**at)).count());
+        prop_assert_eq!(found.extent.is_none(), positions.is_empty());
+        prop_assert!(positions.iter().all(|at| found.extent.is_some_and(|extent| extent.contains(*at))));
     }
 
     #[test]
@@ -225,8 +277,61 @@ fn search_reads_only_the_entries_that_can_match() {
     // The last entry moves to the place of the removed one.
     catalog.remove(&name(0));
 
-    let candidates = |wanted| Vec::from_iter(catalog.candidates(wanted).map(|entry| entry.thing));
-    assert_eq!(candidates(Sketch::of_text("boiler")), [name(100), name(7)]);
-    assert_eq!(candidates(Sketch::of_text("").of_fleet()), [name(100)]);
-    assert_eq!(candidates(Sketch::of_text("7")).len(), 100, "a text this short excludes nothing");
+    let candidates = |group: Option<Group>, text: &str| {
+        Vec::from_iter(catalog.candidates(catalog.smallest(group), Sketch::of_text(text)).map(|entry| entry.thing))
+    };
+    assert_eq!(candidates(None, "boiler"), [name(100), name(7)]);
+    assert_eq!(candidates(Some(Group::Fleets), ""), [name(100)]);
+    assert_eq!(candidates(None, "7").len(), 100, "a text this short excludes nothing");
+}
+
+#[test]
+fn map_reads_only_the_things_that_its_answer_needs() {
+    let mut catalog = trucks(Catalog::default(), 5_000);
+    let read =
+        |catalog: &Catalog, selection: &Selection, view: Bounds| map::candidates(catalog, selection, view).count();
+    let all = Selection::default();
+    assert_eq!(read(&catalog, &all, Bounds::WORLD), 0, "no thing has a position");
+
+    // Half of the things stand on a square of 50 by 50 degrees, and the first three form a fleet.
+    (0..2_500).for_each(|at| catalog.observe(&name(at), position(at as i32 / 50, at as i32 % 50)));
+    (0..3).for_each(|at| catalog.put(name(at), instance(0, 0)));
+    assert_eq!(read(&catalog, &all, Bounds::WORLD), 2_500);
+    assert_eq!(read(&catalog, &Selection { fleet: Some(fleet(0)), ..Default::default() }, Bounds::WORLD), 3);
+    assert_eq!(read(&catalog, &Selection { thing: Some(name(9)), ..Default::default() }, Bounds::WORLD), 1);
+
+    // The view has one row of the square. The south-western and the north-eastern corner set the extent.
+    let view = Bounds { south: 19.5, north: 20.5, ..Bounds::WORLD };
+    assert_eq!(read(&catalog, &all, view), 50 + 2);
+    let found = markers(&catalog, &all, Grid { view, columns: 1, rows: 1 });
+    assert_eq!(found.extent, Some(Bounds { west: 0.0, south: 0.0, east: 49.0, north: 49.0 }));
+    assert_eq!(found.clusters.iter().map(|cluster| cluster.counts.things).sum::<u32>(), 50);
+}
+
+#[test]
+fn list_reads_only_the_things_of_its_fleet_or_owner() {
+    let mut catalog = trucks(Catalog::default(), 100);
+    (0..3).for_each(|at| catalog.put(name(at), instance(0, 1)));
+    catalog.put(name(3), instance(1, 1));
+    let read = |selection: Selection| selection.candidates(&catalog, None).count();
+    assert_eq!(read(Selection::default()), 100);
+    assert_eq!(read(Selection { fleet: Some(fleet(0)), ..Default::default() }), 3);
+    assert_eq!(read(Selection { owner: Some(Address::repeat_byte(1)), ..Default::default() }), 4);
+    assert_eq!(read(Selection { fleet: Some(fleet(2)), ..Default::default() }), 0);
+}
+
+#[test]
+fn list_of_open_alarms_or_of_a_thing_reads_no_other_alarms() {
+    let mut catalog = trucks(Catalog::new(3, Alarms::new(100)), 3);
+    // Each alarm of a thing closes its previous one. The catalog forgets those of blocks 1 to 3.
+    for block in 1..=103 {
+        let thing = usize::from([2, 50, 60].contains(&block));
+        catalog.raise(alarm(thing, AlarmKind::Threshold, block));
+    }
+    let read = |thing: Option<B256>, is_open: Option<bool>| {
+        Vec::from_iter(catalog.alarms.candidates(thing, is_open).map(|alarm| alarm.block))
+    };
+    assert_eq!(read(None, None).len(), 100);
+    assert_eq!(read(None, Some(true)), [103, 60]);
+    assert_eq!(read(Some(name(1)), None), [60, 50]);
 }

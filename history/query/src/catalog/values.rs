@@ -9,7 +9,7 @@ use std::{cmp::Ordering, sync::Arc};
 /// The maximum number of bytes that are kept of a string or a byte string.
 const DATA_BYTES_MAX: usize = 64;
 /// The number of position units in a degree.
-const UNITS_PER_DEGREE: f64 = 1e7;
+pub(super) const UNITS_PER_DEGREE: f64 = 1e7;
 
 /// A property in one unit. Values are only compared within a column.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
