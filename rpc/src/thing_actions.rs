@@ -7,7 +7,7 @@ use crate::{
 };
 use alloy_primitives::{Address, B256};
 use jsonrpsee::server::RegisterMethodError;
-use pervade_agreements::{Viewer, list_agreements};
+use pervade_agreements::{AgreementError, Viewer, list_agreements};
 use pervade_rpc_types::{AgreementFilter, AgreementStatus};
 use pervade_things::{NodeAccess, draft_mapping, list_grants, prepare_action, settings_of};
 
@@ -33,12 +33,16 @@ fn with_node(
 ) -> Result<Json, RpcError> {
     let has_private_role = arguments.has_private_role();
     let embedded_gateway = || api.context.gateway.as_ref()?.status()["account"].as_str()?.parse::<Address>().ok();
-    // The agreements only add a note, so an action does not fail with their list.
-    let agreements_on = |thing: B256| -> Vec<u64> {
+    // The agreements only add a note, so an action does not fail with their list. That note names any damage.
+    let agreements_on = |thing: B256| -> Result<Vec<u64>, String> {
         let filter =
             AgreementFilter { device: Some(thing), status: Some(AgreementStatus::Active), ..Default::default() };
-        let page = list_agreements(&api.agreements, &Viewer { has_private_role, customer: None }, &filter);
-        page.map(|page| page.agreements.iter().map(|agreement| agreement.id).collect()).unwrap_or_default()
+        match list_agreements(&api.agreements, &Viewer { has_private_role, customer: None }, &filter) {
+            Ok(page) => Ok(page.agreements.iter().map(|agreement| agreement.id).collect()),
+            Err(AgreementError::Damaged { problem, .. }) => Err(problem),
+            Err(AgreementError::History(error)) if error.is_damage() => Err(error.to_string()),
+            Err(_) => Ok(Vec::new()),
+        }
     };
     handle(NodeAccess {
         stores: &api.history,

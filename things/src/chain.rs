@@ -9,7 +9,7 @@ use pervade_evm_ext::{
     BlockOverrides, BlockRequest, CallEnvironment, CallOutcome, CallRequest, SimulationEnvironment, StateOverrides,
     things::{self, GrantRecord},
 };
-use pervade_history::{HistoryError, HistoryStores, things::find_thing};
+use pervade_history::{HistoryError, HistoryStores, private::own_definition, things::find_thing};
 use pervade_private_store::Definition;
 use pervade_rpc_types::{GatewayContact, PreparedTransaction, RegisteredThing};
 use pervade_storage::StateView;
@@ -35,8 +35,9 @@ pub struct NodeAccess<'a> {
     pub embedded_gateway: &'a dyn Fn() -> Option<Address>,
     /// Returns the gateways that have connected to the node.
     pub contacts: &'a dyn Fn() -> Vec<GatewayContact>,
-    /// Returns the numbers of the active agreements on a thing or fleet that the caller may see.
-    pub agreements_on: &'a dyn Fn(B256) -> Vec<u64>,
+    /// Returns the numbers of the active agreements on a thing or fleet that the caller may see, or the damage that
+    /// hides them.
+    pub agreements_on: &'a dyn Fn(B256) -> std::result::Result<Vec<u64>, String>,
 }
 
 /// The latest block and its state.
@@ -140,17 +141,16 @@ impl<'a> Chain<'a> {
     }
 
     /// Returns the registered definition of a private stream, if this is a node of its owner and the caller may see it.
-    pub(crate) fn definition(&self, stream: B256) -> Option<Definition> {
-        let service = self.node.stores.private.as_ref().filter(|_| self.node.has_private_role)?;
-        Definition::decode(&service.definition(stream).ok()??.definition).ok()
+    pub(crate) fn definition(&self, stream: B256) -> Result<Option<Definition>> {
+        own_definition(self.node.stores, self.node.has_private_role, stream)
     }
 
     /// Returns the description of a public thing, or that in the definition of a private stream.
-    pub(crate) fn description(&self, thing: &RegisteredThing) -> Option<String> {
+    pub(crate) fn description(&self, thing: &RegisteredThing) -> Result<Option<String>> {
         if !thing.private {
-            return Some(thing.description.clone());
+            return Ok(Some(thing.description.clone()));
         }
-        self.definition(thing.fleet.unwrap_or(thing.thing)).map(|definition| definition.description)
+        Ok(self.definition(thing.fleet.unwrap_or(thing.thing))?.map(|definition| definition.description))
     }
 
     /// Returns the node's oldest block, if it lacks earlier ones.

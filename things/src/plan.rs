@@ -113,8 +113,8 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns the description of a thing, or refuses the action if the caller cannot see it.
-    pub(crate) fn description_of(&mut self, thing: &RegisteredThing) -> Option<String> {
-        let found = self.chain.description(thing);
+    pub(crate) fn description_of(&mut self, thing: &RegisteredThing) -> Result<Option<String>> {
+        let found = self.chain.description(thing)?;
         if found.is_none() {
             let message = sentence!(
                 "The node does not show the definition of this private stream. Use a node of its owner, with an API key \
@@ -122,7 +122,7 @@ impl<'a> Plan<'a> {
             );
             self.refuse("no-definition", message);
         }
-        found
+        Ok(found)
     }
 
     /// Returns a mapping of the request or of the chain.
@@ -177,21 +177,21 @@ impl<'a> Plan<'a> {
     }
 
     /// Replaces the description of a public thing, or that in the definition of a private stream.
-    pub(crate) fn update(&mut self, purpose: &str, thing: &RegisteredThing, description: String) {
+    pub(crate) fn update(&mut self, purpose: &str, thing: &RegisteredThing, description: String) -> Result<()> {
         if !thing.private {
             self.check_size(&description);
             self.send(
                 purpose,
                 &IThings::updateCall { thing: thing.thing, description: description.into_bytes().into() },
             );
-            return;
+            return Ok(());
         }
-        let Some(mut definition) = self.chain.definition(thing.thing) else {
+        let Some(mut definition) = self.chain.definition(thing.thing)? else {
             self.refuse(
                 "no-definition",
                 sentence!("The definition of this private stream has just changed. Try again."),
             );
-            return;
+            return Ok(());
         };
         let previous = definition.hash();
         definition.description = description;
@@ -202,6 +202,7 @@ impl<'a> Plan<'a> {
         };
         self.send(purpose, &call);
         self.definition = Some(definition);
+        Ok(())
     }
 
     /// Simulates the transactions, and decides whether the account gets them.

@@ -27,7 +27,8 @@ use pervade_history::{
 };
 use pervade_private_store::Definition;
 use pervade_readings::series::{Series, Window};
-use pervade_rpc_types::ProvedDevice;
+use pervade_rpc_types::{ProvedDevice, RegisteredThing};
+use pervade_storage::IndexedObservation;
 use pervade_terms::offer::{Chain, Description, Device, MappingDocument, OfferError, Report, empty_item};
 use std::{
     cell::RefCell,
@@ -148,9 +149,19 @@ impl<'a> Registry<'a> {
         let engine = self.engine;
         let has_role = self.has_private_role;
         let thing = find_thing(&engine.stores, &engine.storage().latest_view(), device_of(source), has_role)?;
-        let (found, _) =
-            thing.and_then(|it| recent(&engine.stores, has_role, &it, REPORTS_MAX).ok()).unwrap_or_default();
+        let Some(thing) = thing else { return Ok(Vec::new()) };
+        let found = self.recent_values(&thing)?;
         Ok(found.iter().filter_map(|it| std::str::from_utf8(&it.record.data).ok()).map(str::to_owned).collect())
+    }
+
+    /// Returns the newest values of a device, or none if the node cannot search them.
+    fn recent_values(&self, thing: &RegisteredThing) -> Result<Vec<IndexedObservation>> {
+        match recent(&self.engine.stores, self.has_private_role, thing, REPORTS_MAX) {
+            Ok((found, _)) => Ok(found),
+            Err(error) if error.is_damage() => Err(error.into()),
+            // A node need not have an index of observations. The series, which come from receipts, are checked anyway.
+            Err(_) => Ok(Vec::new()),
+        }
     }
 
     /// Returns the owner of a private stream.
@@ -383,15 +394,14 @@ impl Chain for Registry<'_> {
         let Some(thing) = thing.map_err(AgreementError::from)?.filter(|_| device.id.is_some()) else {
             return Ok(Vec::new());
         };
-        // A node need not have an index of observations. The series, which come from receipts, are checked anyway.
-        let (found, _) = recent(&engine.stores, self.has_private_role, &thing, REPORTS_MAX).unwrap_or_default();
-        let reports = found.into_iter().map(|found| {
+        let mut reports = Vec::new();
+        for found in self.recent_values(&thing)? {
             let it = found.record;
-            let arrival = crate::logs::header(engine.storage(), found.block).map_or(0, |it| it.timestamp);
-            let delay_seconds = arrival.saturating_sub(it.time_ms / 1_000);
-            Report { mapping: it.mapping_id, subject: it.subject, property: it.property, delay_seconds }
-        });
-        Ok(reports.collect())
+            let header = engine.storage().header(found.block).map_err(AgreementError::from)?;
+            let delay_seconds = header.map_or(0, |header| header.timestamp).saturating_sub(it.time_ms / 1_000);
+            reports.push(Report { mapping: it.mapping_id, subject: it.subject, property: it.property, delay_seconds });
+        }
+        Ok(reports)
     }
 
     fn history(&self, offer: &Offer, sources: &[Source], window: Window) -> Result<Vec<Series>, OfferError> {

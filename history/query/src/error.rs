@@ -83,6 +83,11 @@ pub enum HistoryError {
 }
 
 impl HistoryError {
+    /// Returns whether the database is damaged. An answer that can do without some data must still fail then.
+    pub const fn is_damage(&self) -> bool {
+        matches!(self, Self::Storage(error) if error.is_fatal())
+    }
+
     /// Creates a [`Self::InvalidArgument`] error for the argument at `index`.
     pub(crate) fn argument(index: usize, reason: impl Into<String>) -> Self {
         Self::InvalidArgument { index, reason: reason.into() }

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 /// Returns an error if the thing is not registered, or is private and the caller cannot see its definition.
 pub fn settings_of(node: NodeAccess<'_>, thing: B256) -> Result<ThingSettings> {
     let chain = Chain::new(node)?;
-    let Some(description) = chain.description(&chain.registered(thing)?) else {
+    let Some(description) = chain.description(&chain.registered(thing)?)? else {
         return Err(if node.has_private_role { HistoryError::NotReader } else { HistoryError::PrivateRoleRequired });
     };
     let document: Value = description.parse().unwrap_or_default();
@@ -53,12 +53,12 @@ fn topic_url(source: &Value) -> Option<String> {
 
 pub(super) fn prepare(plan: &mut Plan<'_>, request: &ThingCorrection) -> Result<()> {
     let Some(known) = plan.owned_whole(request.thing)? else { return Ok(()) };
-    let Some(text) = plan.description_of(&known) else { return Ok(()) };
+    let Some(text) = plan.description_of(&known)? else { return Ok(()) };
     let earlier = text.parse::<Value>().ok().filter(describe::is_well_formed);
     let earlier =
         earlier.ok_or_else(|| bad_request("thing: its description has an unusual form; replace it as a whole"))?;
     // The chain has only the blinded ID of a private stream.
-    let id = plan.chain.definition(known.thing).map_or_else(|| known.id.clone(), |definition| definition.id);
+    let id = plan.chain.definition(known.thing)?.map_or_else(|| known.id.clone(), |definition| definition.id);
 
     let mut document = earlier.clone();
     if let Some(name) = request.title.as_ref().filter(|name| earlier["title"] != **name) {
@@ -98,7 +98,7 @@ pub(super) fn prepare(plan: &mut Plan<'_>, request: &ThingCorrection) -> Result<
     };
     describe::check(plan, &describing, Some(&known))?;
     if document != earlier {
-        plan.update("Correct the description", &known, describing.description);
+        plan.update("Correct the description", &known, describing.description)?;
     }
     if !request.gateways.is_empty() && request.gateways != known.gateways {
         change_gateways(plan, &known);

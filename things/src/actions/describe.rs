@@ -43,7 +43,7 @@ pub(super) fn prepare(plan: &mut Plan<'_>, request: &ThingDescribing) -> Result<
         Some(known) if known.description == description => {}
         Some(known) => {
             plan.effect(sentence!("The {} {} gets a new description.", kind, Part::text(id)));
-            plan.update("Update the description", &known, description);
+            plan.update("Update the description", &known, description)?;
         }
         None => {
             plan.effect(sentence!("The {} {} is registered, and {} owns it.", kind, Part::text(&id), plan.account));
@@ -93,7 +93,7 @@ pub(super) fn check(
         }
     }
 
-    let earlier_text = known.and_then(|known| plan.chain.description(known));
+    let earlier_text = known.map(|known| plan.chain.description(known)).transpose()?.flatten();
     let earlier = earlier_text.as_deref().and_then(|text| text.parse::<Value>().ok()).filter(is_well_formed);
     let result = match &earlier {
         Some(earlier) if !request.replaces => merge::merged(&draft, earlier),

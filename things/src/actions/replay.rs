@@ -52,7 +52,7 @@ fn order(plan: &mut Plan<'_>, thing: &RegisteredThing, gateway: Option<Address>)
         plan.refuse("signed-only", sentence!("It accepts only signed messages, and a replay is unsigned.{}", hint));
         return Ok(());
     }
-    let Some(description) = plan.description_of(thing) else { return Ok(()) };
+    let Some(description) = plan.description_of(thing)? else { return Ok(()) };
 
     let has_choice = thing.gateways.len() > 1 && !thing.private && thing.trust_level != TrustLevel::Quorum;
     let gateway = gateway.or(thing.gateways.first().copied()).filter(|_| has_choice);
@@ -81,6 +81,5 @@ fn order(plan: &mut Plan<'_>, thing: &RegisteredThing, gateway: Option<Address>)
     plan.result.replay_until_ms = Some(order.until_ms);
     plan.result.replay_mappings = order.mappings.values().copied().collect();
     document.insert(ReplayOrder::TERM.into(), json!(order));
-    plan.update("Order the replay", thing, Value::Object(document).to_string());
-    Ok(())
+    plan.update("Order the replay", thing, Value::Object(document).to_string())
 }

@@ -32,7 +32,10 @@ pub(crate) fn check_choice(plan: &mut Plan<'_>) -> Result<()> {
 
 /// Refuses a new public thing if the account has a private stream that may have the same ID.
 pub(crate) fn check_streams_are_known(plan: &mut Plan<'_>) -> Result<()> {
-    if let Some(stream) = private_streams(plan)?.into_iter().find(|stream| plan.chain.definition(*stream).is_none()) {
+    for stream in private_streams(plan)? {
+        if plan.chain.definition(stream)?.is_some() {
+            continue;
+        }
         let message = sentence!(
             "This account owns the private stream {}, and this node cannot show that it has another ID. For a public \
              thing, use a node of your member that has the stream's definition, with an API key that has the role \
@@ -41,6 +44,7 @@ pub(crate) fn check_streams_are_known(plan: &mut Plan<'_>) -> Result<()> {
             Part::hint(" For that stream, add --private.")
         );
         plan.refuse("may-be-private", message);
+        break;
     }
     Ok(())
 }
@@ -87,7 +91,7 @@ pub(crate) fn check_public_topics(plan: &mut Plan<'_>, earlier: &str, new: &str)
 
     let mut is_complete = true;
     for stream in private_streams(plan)? {
-        let definition = plan.chain.definition(stream);
+        let definition = plan.chain.definition(stream)?;
         is_complete &= definition.is_some();
         if let Some(topic) = definition.and_then(|definition| shared_topic(&definition.description, &added)) {
             let message = sentence!(

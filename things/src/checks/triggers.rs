@@ -113,7 +113,12 @@ pub(crate) fn check(plan: &mut Plan<'_>, thing: B256, earlier: &str, new: &str) 
 
 /// Names the active agreements on a thing, if there are any.
 pub(crate) fn agreements_on(plan: &Plan<'_>, thing: B256) -> Option<Sentence> {
-    let numbers = (plan.chain.node.agreements_on)(thing);
+    let numbers = match (plan.chain.node.agreements_on)(thing) {
+        Ok(numbers) => numbers,
+        Err(damage) => {
+            return Some(sentence!("any agreements on it (the node cannot list them: {})", Part::text(damage)));
+        }
+    };
     let noun = if numbers.len() == 1 { "agreement" } else { "the agreements" };
     (!numbers.is_empty()).then(|| sentence!("{} {}", noun, Sentence::join(&numbers, ", ")))
 }

@@ -192,8 +192,11 @@ pub fn list(
     for correction in page.iter_mut().filter(|it| it.status != CorrectionStatus::Withdrawn) {
         let Some(record) = state.correction(correction.id.to())? else { continue };
         // The agreements are only advice, so the list does not fail while the node still reads them.
-        let Ok(ids) = agreements.ids(&record, has_private_role) else { break };
-        correction.agreements = ids;
+        match agreements.ids(&record, has_private_role) {
+            Ok(ids) => correction.agreements = ids,
+            Err(error) if error.is_damage() => return Err(error),
+            Err(_) => break,
+        }
     }
     Ok(page)
 }

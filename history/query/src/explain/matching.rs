@@ -72,16 +72,20 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns the device's mappings that continue the one which a trigger names.
-    fn continuations(&self, config: &Trigger) -> BTreeSet<B256> {
-        // A failed read only changes the advice.
-        let load = |id| mapping(self.stores.spec(), self.stores.storage().latest_view(), id).ok().flatten();
-        let Some(named) = load(config.mappingId) else { return BTreeSet::new() };
-        let revised = self.mappings.iter().filter(|(_, it)| !it.model.earlier.is_empty()).map(|(id, _)| *id);
-        revised.filter(|id| load(*id).is_some_and(|later| later.mapping.continues(&named.mapping))).collect()
+    pub(super) fn continuations(&self, config: &Trigger) -> Result<BTreeSet<B256>, HistoryError> {
+        let load = |id: B256| mapping(self.stores.spec(), self.stores.storage().latest_view(), id);
+        let mut found = BTreeSet::new();
+        let Some(named) = load(config.mappingId)? else { return Ok(found) };
+        for (id, _) in self.mappings.iter().filter(|(_, it)| !it.model.earlier.is_empty()) {
+            if load(*id)?.is_some_and(|later| later.mapping.continues(&named.mapping)) {
+                found.insert(*id);
+            }
+        }
+        Ok(found)
     }
 
     /// Returns the reason why no future message of the device can match.
-    pub(super) fn mistake(&self, config: &Trigger) -> Option<StageProblem> {
+    pub(super) fn mistake(&self, config: &Trigger, continuations: &BTreeSet<B256>) -> Option<StageProblem> {
         let thing = &self.device.thing;
         let wanted = TrustLevel::from_abi(config.minTrustLevel as u8)?;
         let signs = thing.key_type != KeyType::None;
@@ -102,7 +106,6 @@ impl<'a> Matcher<'a> {
 
         // Each step narrows the mappings. It first lists those that remain, to suggest them as the fix.
         let ids = list(current.iter().map(|(id, _)| id));
-        let continuations = self.continuations(config);
         current.retain(|(id, _)| passes(config.mappingId, **id) || continuations.contains(*id));
         if current.is_empty() {
             return recreate(
@@ -135,6 +138,7 @@ impl<'a> Matcher<'a> {
     pub(super) fn filter(
         &self,
         config: &Trigger,
+        continuations: &BTreeSet<B256>,
         created: u64,
     ) -> (Option<Vec<&'a ObservationRecord>>, Option<StageProblem>) {
         let Some(all) = &self.device.readings else { return (None, None) };
@@ -148,7 +152,6 @@ impl<'a> Matcher<'a> {
             }
         };
 
-        let continuations = self.continuations(config);
         let has_model =
             |id| config.property.is_zero() || self.mappings.get(&id).is_none_or(|it| it.model.includes(config.model));
         keep(

@@ -4,7 +4,12 @@ use super::{
     gateways::{Reports, not_enrolled},
     message, newest, problem, silence, trigger,
 };
-use crate::{HistoryError, observations::recent, private::latest_state, things::find_thing};
+use crate::{
+    HistoryError,
+    observations::recent,
+    private::{latest_state, own_definition},
+    things::find_thing,
+};
 use alloy_primitives::B256;
 use pervade_contracts::{
     IThings::{MessageRejected, Published},
@@ -57,8 +62,7 @@ impl Device {
         let Some(thing) = find_thing(stores, &view, name, has_role)? else { return Ok(None) };
         let source = thing.fleet.unwrap_or(name);
         let (description, stream, batches) = if thing.private {
-            let stored = stores.private.as_ref().filter(|_| has_role).and_then(|it| it.definition(source).ok()?);
-            let description = stored.and_then(|it| Definition::decode(&it.definition).ok()).map(|it| it.description);
+            let description = own_definition(stores, has_role, source)?.map(|it| it.description);
             (description, source, latest_state(stores).stream(source)?.map_or(0, |stream| stream.batches))
         } else {
             let is_quorum = thing.trust_level == TrustLevel::Quorum;
@@ -69,7 +73,7 @@ impl Device {
         let (readings, gaps) =
             found.inspect_err(|error| path.note(format!("readings are not examined: {error}"))).ok().unzip();
         let last = readings.iter().flatten().next();
-        let header = last.and_then(|last| stores.storage().header(last.block).ok()?);
+        let header = last.map(|last| stores.storage().header(last.block)).transpose()?.flatten();
         let is_newer = |time_ms: u64| last.is_none_or(|last| time_ms > last.record.time_ms);
         let mut gaps = gaps.unwrap_or_default();
         if gaps.iter().any(|gap| gap.reason.is_rejection()) {

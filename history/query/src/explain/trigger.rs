@@ -288,8 +288,10 @@ impl Watch {
         let config = &self.state.trigger;
         let firings = self.state.firings;
         let created = newest::<TriggerCreated>(stores, &[&[self.id.into()]], 1)?.pop().map_or(0, |(block, _)| block);
-        let (readings, idle) = matcher.map(|matcher| matcher.filter(config, created)).unwrap_or_default();
-        let fault = self.inactivity(stores)?.or_else(|| matcher?.mistake(config));
+        let continuations = matcher.map(|matcher| matcher.continuations(config)).transpose()?.unwrap_or_default();
+        let (readings, idle) =
+            matcher.map(|matcher| matcher.filter(config, &continuations, created)).unwrap_or_default();
+        let fault = self.inactivity(stores)?.or_else(|| matcher?.mistake(config, &continuations));
         let is_waiting = firings == 0 && fault.is_none() && idle.is_none();
         let matched = Finding {
             count: readings.as_ref().map(|all| all.len() as u64),

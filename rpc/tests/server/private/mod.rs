@@ -1,6 +1,7 @@
 //! Tests private streams with a real chain and real stores. The fixture takes the place of the gateway and the node.
 mod access;
 mod bundles;
+mod damage;
 mod feed;
 mod history;
 mod parity;
@@ -189,7 +190,7 @@ struct Fixture {
     batches: u64,
     /// The batches that the owner does not deliver.
     withheld: BTreeSet<u64>,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 fn reader_key() -> PrivateKeySigner {
@@ -308,7 +309,7 @@ impl Fixture {
             mapping: keccak256(&mapping.abi_encode()[4..]),
             batches: 0,
             withheld: BTreeSet::new(),
-            _directory: directory,
+            directory,
         };
         fixture.send_as(&signer(), SEMANTICS_ADDRESS, &model).await;
         fixture.send_as(&signer(), SEMANTICS_ADDRESS, &mapping).await;
