@@ -6,7 +6,8 @@ use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_evm_ext::{
-    BlockOverrides, BlockRequest, CallEnvironment, CallOutcome, CallRequest, SimulationEnvironment, StateOverrides,
+    BlockError, BlockOverrides, BlockRequest, CallEnvironment, CallOutcome, CallRequest, ExecutionError,
+    SimulationEnvironment, SimulationError, StateOverrides,
     things::{self, GrantRecord},
 };
 use pervade_history::{HistoryError, HistoryStores, private::own_definition, things::find_thing};
@@ -88,7 +89,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Runs transactions in a row. Returns no outcomes if they cannot be simulated, such as for lack of gas in one block.
-    pub(crate) fn simulate(&self, from: Address, transactions: &[&PreparedTransaction]) -> Vec<CallOutcome> {
+    pub(crate) fn simulate(&self, from: Address, transactions: &[&PreparedTransaction]) -> Result<Vec<CallOutcome>> {
         let environment = SimulationEnvironment {
             spec: self.node.stores.spec(),
             view: &self.view,
@@ -111,8 +112,15 @@ impl<'a> Chain<'a> {
             state_overrides: StateOverrides::default(),
             calls: transactions.iter().map(request).collect(),
         };
-        let blocks = pervade_evm_ext::simulate(&environment, vec![block]).unwrap_or_default();
-        blocks.into_iter().flat_map(|block| block.calls).map(|call| call.result.outcome).collect()
+        let blocks = match pervade_evm_ext::simulate(&environment, vec![block]) {
+            Ok(blocks) => blocks,
+            Err(
+                SimulationError::Execution(ExecutionError::Storage(error))
+                | SimulationError::Block(BlockError::Storage(error)),
+            ) if error.is_fatal() => return Err(error.into()),
+            Err(_) => Vec::new(),
+        };
+        Ok(blocks.into_iter().flat_map(|block| block.calls).map(|call| call.result.outcome).collect())
     }
 
     pub(crate) fn thing(&self, thing: B256) -> Result<Option<RegisteredThing>> {

@@ -206,9 +206,9 @@ impl<'a> Plan<'a> {
     }
 
     /// Simulates the transactions, and decides whether the account gets them.
-    pub(crate) fn finish(mut self, overrides: &[String]) -> PreparedThingAction {
+    pub(crate) fn finish(mut self, overrides: &[String]) -> Result<PreparedThingAction> {
         if !self.is_refused() {
-            self.refuse_failure();
+            self.refuse_failure()?;
         }
 
         // Only the chain's hash makes a version count, so storing one changes nothing by itself.
@@ -221,18 +221,18 @@ impl<'a> Plan<'a> {
                 self.refuse("no-definition", sentence!("The node cannot store the new definition: {}", reason));
             }
         }
-        PreparedThingAction { action: self.result.action.decide(overrides), ..self.result }
+        Ok(PreparedThingAction { action: self.result.action.decide(overrides), ..self.result })
     }
 
-    fn refuse_failure(&mut self) {
+    fn refuse_failure(&mut self) -> Result<()> {
         // Mappings have been compiled already, and defining a hundred of them takes longer than a call may.
         let all = self.result.action.transactions.iter();
         let simulated: Vec<_> = all.filter(|transaction| transaction.to == Some(THINGS_ADDRESS)).collect();
         if simulated.is_empty() {
-            return;
+            return Ok(());
         }
-        let outcomes = self.chain.simulate(self.account, &simulated);
-        let Some(outcome) = outcomes.iter().find(|outcome| failure(outcome).is_some()) else { return };
+        let outcomes = self.chain.simulate(self.account, &simulated)?;
+        let Some(outcome) = outcomes.iter().find(|outcome| failure(outcome).is_some()) else { return Ok(()) };
 
         if let CallOutcome::Revert { output, .. } = outcome
             && let Ok(IThings::Bound { until }) = IThings::Bound::abi_decode(output)
@@ -242,8 +242,9 @@ impl<'a> Plan<'a> {
                 time(until)
             );
             self.refuse("bound", message);
-            return;
+            return Ok(());
         }
         self.refuse("reverts", sentence!("The chain would reject this: {}", failure(outcome)));
+        Ok(())
     }
 }

@@ -276,7 +276,7 @@ fn resume_triggers(plan: &mut Plan<'_>, thing: &RegisteredThing, consumer: Addre
         |id: &U256| transaction("Resume a trigger", THINGS_ADDRESS, &IThings::resumeTriggerCall { triggerId: *id });
     let calls: Vec<_> = suspended.keys().take(TRANSACTIONS_MAX).map(resume).collect();
     let earlier = &plan.result.action.transactions;
-    let outcomes = plan.chain.simulate(plan.account, &Vec::from_iter(earlier.iter().chain(&calls)));
+    let outcomes = plan.chain.simulate(plan.account, &Vec::from_iter(earlier.iter().chain(&calls)))?;
     let mut outcomes = outcomes.into_iter().skip(earlier.len());
 
     let mut calls = calls.into_iter();

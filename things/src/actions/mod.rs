@@ -34,7 +34,7 @@ pub fn prepare_action(node: NodeAccess<'_>, request: &ThingActionRequest) -> Res
         ThingAction::Grant(change) => grant::prepare(&mut plan, change),
         ThingAction::Remove(removal) => remove::prepare(&mut plan, removal),
     }?;
-    Ok(plan.finish(&request.overrides))
+    plan.finish(&request.overrides)
 }
 
 fn check_public(plan: &mut Plan<'_>, check: &PublicCheck) -> Result<()> {
