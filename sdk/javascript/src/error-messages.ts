@@ -63,7 +63,7 @@ export const errorMessages: Record<string, { message: string; members: Record<st
   "UnknownBatch": {"message":"The stream has no batch {batch}.","members":{}},
   "NotPrivateTrigger": {"message":"Trigger {triggerId} is not a private trigger.","members":{}},
   "WrongCursor": {"message":"A report must continue from the cursor {expected}, and advance it if there are firings.","members":{}},
-  "InvalidFiring": {"message":"A report can contain only Triggered and Cleared firings of the trigger's devices, and Skipped notices.","members":{}},
+  "InvalidFiring": {"message":"A report can contain only Triggered and Cleared firings and Backlog notices of the trigger's devices, and Skipped notices.","members":{}},
   "NotReader": {"message":"Member {member} is not a reader of this device; add it as a reader first.","members":{}},
   "AlreadyRaised": {"message":"Member {member} already has this challenge open.","members":{}},
   "NotOpen": {"message":"Member {member} has no such challenge open.","members":{}},
