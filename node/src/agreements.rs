@@ -2,7 +2,8 @@
 use crate::{
     NodeError,
     config::NodeConfig,
-    datadir::{DataDir, FileFindings},
+    datadir::{DataDir, FileFindings, write_atomically},
+    notes::{Note, Notes},
 };
 use alloy_primitives::Address;
 use alloy_signer_local::PrivateKeySigner;
@@ -12,7 +13,7 @@ use pervade_chainspec::ChainSpec;
 use pervade_contracts::agreements::Phase;
 use pervade_history::HistoryStores;
 use pervade_storage::Storage;
-use std::{fs, io, path::Path, sync::Arc, time::Duration};
+use std::{io, path::Path, sync::Arc, time::Duration};
 
 /// The time that reading one agreement may take in a check of the data directory.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(600);
@@ -32,6 +33,12 @@ pub fn needed_block(datadir: &DataDir) -> Result<Option<u64>, NodeError> {
 /// Returns an error if the records cannot be read or written.
 pub fn start_over(datadir: &DataDir) -> Result<(), NodeError> {
     let directory = datadir.agreements();
+    // Pruning must not take lost positions for none. An empty file stands for a lost record, and yields to an intact one.
+    let has_unknown_loss =
+        RecordStore::open(directory.clone(), None, None).is_err_and(|error| error.kind() == io::ErrorKind::InvalidData);
+    if has_unknown_loss {
+        write_atomically(&Note::SinkPositions.record_file(datadir), b"")?;
+    }
     pervade_agreement_agent::start_over(&directory).map_err(NodeError::file("repair", &directory))
 }
 
@@ -60,9 +67,8 @@ pub fn delete_records(datadir: &DataDir, spec: &ChainSpec, storage: &Storage, id
     }
 
     // The saved lists have its title and amounts.
-    if datadir.lists().exists() {
-        fs::remove_file(datadir.lists()).map_err(NodeError::file("remove", datadir.lists()))?;
-    }
+    let notes = Notes::new(datadir, Some(records.clone()));
+    notes.remove(Note::Lists).map_err(NodeError::file("remove", notes.path(Note::Lists)))?;
     records.delete(&agreement).map_err(NodeError::file("write", &directory))
 }
 
@@ -107,7 +113,7 @@ pub(crate) fn set_up_agent(
 }
 
 /// Opens the records for a node whose agent cannot run. Without them, clients would miss the unpublished amounts.
-pub(crate) fn records_without_agent(datadir: &DataDir, storage: &Storage) -> Result<Arc<dyn AgreementHost>, NodeError> {
+pub(crate) fn records_without_agent(datadir: &DataDir, storage: &Storage) -> Result<Arc<RecordStore>, NodeError> {
     let records = RecordStore::open(datadir.agreements(), None, None);
     Ok(Arc::new(records.map_err(NodeError::file("read", datadir.agreements()))?.closing_before(storage)))
 }

@@ -7,9 +7,9 @@
 //! DIR/txpool/        the transaction pool's journal and quarantine
 //! DIR/gateway/       the embedded gateway's journal of device messages
 //! DIR/private/       the batches and definitions of private streams
-//! DIR/agreements/    the logs, bills and unpublished items of agreements, and the bookmark of their agent
-//! DIR/lists.json     a cache of the rows in the lists of agreements and bills
-//! DIR/sinks/         the positions of the sinks that read from this node, and the cursors of those inside it
+//! DIR/agreements/    the logs, bills and unpublished items of agreements, their agent's bookmark, and the node's notes
+//! DIR/lists.json     a cache of the rows in the lists of agreements and bills, until it becomes such a note
+//! DIR/sinks/         the cursors of the sinks inside this node, and the positions of all until they become such a note
 //! DIR/consensus/     the write-ahead log and sign state, on a network with validators
 //! DIR/recoveries/    the accepted plans of recoveries from a lost quorum
 //! DIR/restored       after a restore, the block of the backup
@@ -25,6 +25,7 @@ use crate::{
     agreements::check_records,
     cluster::{RESTORED_FILE, RESTORING_FILE, restored_head},
     lists::check_lists,
+    notes::Notes,
     recovery,
     rehearsal::Scratch,
     sinks,
@@ -337,7 +338,7 @@ impl DataDir {
         self.database().join("verified-checkpoint")
     }
 
-    /// Returns the directory of the sinks' positions and cursors.
+    /// Returns the directory of the sinks' cursors.
     pub fn sinks(&self) -> PathBuf {
         self.root.join("sinks")
     }
@@ -347,7 +348,7 @@ impl DataDir {
         self.root.join("agreements")
     }
 
-    /// Returns the file with the saved lists of agreements and bills.
+    /// Returns the file with the saved lists of agreements and bills, until the store of agreements has a database.
     pub fn lists(&self) -> PathBuf {
         self.root.join("lists.json")
     }
@@ -564,8 +565,9 @@ impl DataDir {
             problems.extend(load_or_create_node_key(&self.node_key()).err().map(|error| error.to_string()));
         }
         problems.extend(check_without_chain(&self.agreements()).map_err(NodeError::file("read", self.agreements()))?);
+        problems.extend(sinks::check_positions(&Notes::read_only(self)?));
         if self.sinks().exists() {
-            let found = sinks::check_files(&self.sinks(), self.read_chain(None)?.genesis_hash());
+            let found = sinks::check_cursors(&self.sinks(), self.read_chain(None)?.genesis_hash());
             problems.extend(found.map_err(NodeError::file("read", self.sinks()))?);
         }
         let agreements = self.agreements();
@@ -592,7 +594,7 @@ impl DataDir {
         problems.extend(TxPool::check_journal(&self.txpool()).err().map(|error| error.to_string()));
         problems.extend(self.check_restore_finished().err().map(|error| error.to_string()));
         problems.extend(restored_head(self.root()).err().map(|error| error.to_string()));
-        problems.extend(check_lists(&self.lists()));
+        problems.extend(check_lists(&Notes::read_only(self)?));
         problems.extend(check_address_book(&self.peers()).err().map(|error| error.to_string()));
 
         if self.gateway().exists() {

@@ -47,6 +47,7 @@ pub mod ledger;
 mod lists;
 pub mod logging;
 pub mod metrics;
+pub mod notes;
 pub mod observer;
 pub mod pacing;
 mod private;

@@ -1,12 +1,11 @@
 //! Keeps the lists of agreements and bills up to date and saves them, so that no client waits for them.
+use crate::notes::{Note, Notes};
 use pervade_agreements::{Agreements, restore_table, save_table, update_table};
-use pervade_formats::checked_json;
 use pervade_private_sync::PrivateThreads;
 use serde::de::IgnoredAny;
 use std::{
-    fs, io,
+    io,
     panic::{AssertUnwindSafe, catch_unwind},
-    path::Path,
     time::{Duration, Instant},
 };
 
@@ -16,13 +15,11 @@ const PAUSE: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(3_600);
 
 /// Runs until the node shuts down.
-pub(crate) fn maintain_lists(agreements: &Agreements, file: &Path, threads: &PrivateThreads) {
-    let restore = |bytes: Vec<u8>| restore_table(agreements, &checked_json::verify(&bytes)?).map_err(io::Error::other);
-    if let Some(error) = fs::read(file).and_then(restore).err().filter(|error| error.kind() != io::ErrorKind::NotFound)
-    {
+pub(crate) fn maintain_lists(agreements: &Agreements, notes: &Notes, threads: &PrivateThreads) {
+    if let Err(error) = restore(agreements, notes) {
         tracing::info!(%error, "cannot use the saved lists of agreements; reading them again");
-        // Without any rows, no save would replace it. If it stays, the next start tries again.
-        let _ = fs::remove_file(file);
+        // Without any rows, no save would replace them. If they stay, the next start tries again.
+        let _ = notes.remove(Note::Lists);
     }
 
     let mut saved_at = None::<Instant>;
@@ -32,25 +29,32 @@ pub(crate) fn maintain_lists(agreements: &Agreements, file: &Path, threads: &Pri
         if matches!(updated, Ok(Ok(false))) {
             continue;
         }
-        if saved_at.is_none_or(|time| time.elapsed() >= SAVE_INTERVAL) && try_save(agreements, file) {
+        if saved_at.is_none_or(|time| time.elapsed() >= SAVE_INTERVAL) && try_save(agreements, notes) {
             saved_at = Some(Instant::now());
         }
         threads.wait(async { tokio::time::sleep(PAUSE).await });
     }
-    try_save(agreements, file);
+    try_save(agreements, notes);
+}
+
+fn restore(agreements: &Agreements, notes: &Notes) -> io::Result<()> {
+    let Some(json) = notes.read(Note::Lists)? else { return Ok(()) };
+    restore_table(agreements, &json).map_err(io::Error::other)
 }
 
 /// Describes the problem with the saved lists, if there is one.
-pub(crate) fn check_lists(file: &Path) -> Option<String> {
-    let error = checked_json::read::<IgnoredAny>(file).err()?;
-    Some(format!("{} is damaged ({error}); start the node, which replaces it", file.display()))
+pub(crate) fn check_lists(notes: &Notes) -> Option<String> {
+    let error = match notes.read(Note::Lists) {
+        Ok(json) => serde_json::from_slice::<IgnoredAny>(&json?).err()?.to_string(),
+        Err(error) => error.to_string(),
+    };
+    Some(format!("{} is damaged ({error}); start the node, which replaces it", notes.path(Note::Lists).display()))
 }
 
 /// Returns whether there were any rows to save.
-fn try_save(agreements: &Agreements, file: &Path) -> bool {
-    let Some(bytes) = save_table(agreements).transpose() else { return false };
-    let bytes = bytes.map(|json| checked_json::with_checksum(&json)).map_err(io::Error::other);
-    let written = bytes.and_then(|it| pervade_host::fs::replace_with_mode(file, &it, 0o600));
+fn try_save(agreements: &Agreements, notes: &Notes) -> bool {
+    let Some(json) = save_table(agreements).transpose() else { return false };
+    let written = json.map_err(io::Error::other).and_then(|json| notes.write(Note::Lists, &json));
     if let Err(error) = written {
         tracing::warn!(%error, "failed to save the lists of agreements");
     }

@@ -9,6 +9,7 @@ use crate::{
     keys::unlock_keystore,
     ledger::Ledger,
     lists::maintain_lists,
+    notes::Notes,
     pacing::unix_seconds,
     service::Role,
     shutdown::Shutdown,
@@ -31,7 +32,7 @@ use pervade_sender::{NodeCalls, Sender};
 use pervade_storage::{ExecutedBlock, Storage};
 use pervade_txpool::TxPool;
 use serde_json::{Value, value::RawValue};
-use std::{io, path::PathBuf, sync::Arc, thread::JoinHandle};
+use std::{io, sync::Arc, thread::JoinHandle};
 use tokio::sync::{Mutex, broadcast};
 
 /// The inverse of the part of the disk that a member may use without the operator's consent or an agreement.
@@ -41,7 +42,7 @@ const STRANGER_DISK_DIVISOR: u64 = 50;
 pub(crate) struct PrivateSetup {
     store: Store,
     agreements: AgentSetup,
-    lists: PathBuf,
+    notes: Notes,
     settings: SyncSettings,
     account: Option<Account<Secp256k1Key>>,
     /// The accounts with which the agent of agreements states: `account`, and that of the node's validator.
@@ -91,9 +92,9 @@ impl PrivateSetup {
         }
         agent_accounts.dedup_by_key(|account| account.address());
 
-        let lists = datadir.lists();
+        let notes = Notes::new(datadir, Some(agreements.records()));
         match Store::open(&datadir.private()) {
-            Ok(store) => Ok(Some(Self { store, agreements, lists, settings, account, agent_accounts })),
+            Ok(store) => Ok(Some(Self { store, agreements, notes, settings, account, agent_accounts })),
             // Private streams must not keep a validator from running.
             Err(error) => {
                 tracing::error!(%error, "failed to open the private store; running without private streams");
@@ -102,6 +103,11 @@ impl PrivateSetup {
                 Ok(None)
             }
         }
+    }
+
+    /// Returns the node's own records, which are in the agent's store.
+    pub(crate) fn notes(&self) -> Notes {
+        self.notes.clone()
     }
 
     /// Connects the store to the chain and the network.
@@ -121,7 +127,7 @@ impl PrivateSetup {
         AttachedPrivate {
             service: Arc::new(PrivateService::new(spec, storage, self.store, identity, self.settings.clone())),
             agreements: self.agreements,
-            lists: self.lists,
+            notes: self.notes,
             settings: self.settings,
             account: self.account,
             agent_accounts: self.agent_accounts,
@@ -138,7 +144,7 @@ pub(crate) struct AttachedPrivate {
     /// The service for JSON-RPC clients.
     pub(crate) service: Arc<PrivateService>,
     agreements: AgentSetup,
-    lists: PathBuf,
+    notes: Notes,
     settings: SyncSettings,
     account: Option<Account<Secp256k1Key>>,
     agent_accounts: Vec<Account<Secp256k1Key>>,
@@ -189,8 +195,8 @@ impl AttachedPrivate {
         let records = agent.record_server();
         threads.push(shared.spawn("agreements", move |_| agent.run()).map_err(failed)?);
         let agreements = rpc.agreements.clone();
-        let lists = self.lists;
-        threads.push(shared.spawn("lists", move |shared| maintain_lists(&agreements, &lists, shared)).map_err(failed)?);
+        let notes = self.notes;
+        threads.push(shared.spawn("lists", move |shared| maintain_lists(&agreements, &notes, shared)).map_err(failed)?);
         let agreements = rpc.agreements.clone();
         threads.push(shared.spawn("upkeep", move |shared| keep_up(&agreements, &store, shared)).map_err(failed)?);
         if let Some(requests) = requests {

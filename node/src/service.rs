@@ -16,6 +16,7 @@ use crate::{
     health::Health,
     ledger::Ledger,
     metrics::{self, MetricsSource},
+    notes::Notes,
     observer::{Observer, ObserverThread},
     private::{PrivateSetup, RunningPrivate},
     producer::Producer,
@@ -30,6 +31,7 @@ use crate::{
 };
 use alloy_signer_local::PrivateKeySigner;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+use pervade_agreements::AgreementHost;
 use pervade_chainspec::ChainSpec;
 use pervade_gateway::StatusBoard;
 use pervade_p2p::{NetworkConfig, NetworkHandle};
@@ -135,13 +137,18 @@ impl Node {
         datadir.check_restore_finished()?;
         let unlocked = config.dev.unlock.map(|index| crate::dev::unlock(&spec, index)).transpose()?;
         let test_voter = crate::dev::own_test_voter(&spec, &config.dev)?;
-        let positions = Arc::new(SinkPositions::open(datadir.sinks(), storage.clone(), &config.history)?);
         let sinks =
             config.operator.sinks.as_deref().map(|file| sinks::read_embedded(file, &datadir.sinks())).transpose()?;
         let private = PrivateSetup::open(config, &spec, &datadir, &storage, &role)?;
         let lacks_store = private.is_none() && spec.pervade().is_some();
         let idle_records =
             lacks_store.then(|| crate::agreements::records_without_agent(&datadir, &storage)).transpose()?;
+        let notes = match &private {
+            Some(private) => private.notes(),
+            None => Notes::new(&datadir, idle_records.clone()),
+        };
+        let positions = Arc::new(SinkPositions::open(notes, storage.clone(), &config.history)?);
+        let idle_records = idle_records.map(|records| records as Arc<dyn AgreementHost>);
         let is_networked = matches!(role, Role::Member { .. });
         let network = || -> Result<NetworkConfig, NodeError> {
             Ok(NetworkConfig { members: member_peers(&spec, &storage)?, ..config.network_config(datadir.root())? })

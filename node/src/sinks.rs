@@ -5,7 +5,8 @@
 use crate::{
     NodeError,
     config::HistoryConfig,
-    datadir::write_atomically,
+    datadir::DataDir,
+    notes::{Note, Notes},
     retention::{ArchiveHold, NeededBlocks},
     shutdown::Shutdown,
 };
@@ -17,30 +18,22 @@ use pervade_client::{
     rpc::decode_response,
     rpc_types::{ARCHIVE_SINK, SinkProblem, SinkReport, SinkStatus, check_sink_name},
 };
-use pervade_formats::checked_json;
 use pervade_rpc::{LocalCalls, SinkRegistry};
 use pervade_sinks::{NodeClient, Sink, read_sinks_file};
 use pervade_storage::{BlockHold, Holder, Storage};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, value::RawValue};
-use std::{
-    collections::BTreeMap,
-    fs, io,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Instant,
-};
+use std::{collections::BTreeMap, fs, io, path::Path, sync::Arc, time::Instant};
 use tokio::task::{JoinHandle, JoinSet};
 
 /// The maximum number of sinks that a node keeps track of, in addition to the archive.
 const SINKS_MAX: usize = 64;
-const POSITIONS_FILE: &str = "positions.json";
 const FILE_VERSION: u32 = 1;
 /// What an operator does about unreadable positions.
 const REMEDY: &str = "delete it, and run the node without --history.chain and --history.days until `pervade status` \
                       lists every sink again";
 
-/// The contents of [`POSITIONS_FILE`].
+/// The contents of [`Note::SinkPositions`].
 #[derive(Serialize, Deserialize)]
 struct PositionsFile {
     version: u32,
@@ -59,11 +52,11 @@ struct Position {
 /// The positions of the sinks that read from this node.
 pub struct SinkPositions {
     storage: Storage,
-    directory: PathBuf,
+    notes: Notes,
     history: HistoryConfig,
     archive: Mutex<ArchiveHold>,
     sinks: Mutex<BTreeMap<String, Position>>,
-    /// The positions in the file. Its lock serializes reports, so that readers of `sinks` never wait for the disk.
+    /// The stored positions. Their lock serializes reports, so that readers of `sinks` never wait for the disk.
     stored: Mutex<BTreeMap<String, Option<u64>>>,
 }
 
@@ -71,21 +64,22 @@ impl SinkPositions {
     /// Loads the positions and holds their blocks. Call it before any block is committed.
     ///
     /// # Errors
-    /// Returns an error if the file exists but cannot be read. Damage is an error only if the node prunes blocks.
-    pub fn open(directory: PathBuf, storage: Storage, history: &HistoryConfig) -> Result<Self, NodeError> {
+    /// Returns an error if they exist but cannot be read. Damage is an error only if the node prunes blocks.
+    pub(crate) fn open(notes: Notes, storage: Storage, history: &HistoryConfig) -> Result<Self, NodeError> {
         let prunes = history.blocks_kept().is_some() || history.days.is_some();
-        let stored = match read_positions(&directory) {
+        let stored = match read_positions(&notes) {
             // Each sink has its own cursor, and reports it again.
             Err(NodeError::File { path, source, .. }) if source.kind() == io::ErrorKind::InvalidData && !prunes => {
                 tracing::warn!(file = %path.display(), "discarding the damaged positions of the sinks");
-                fs::remove_file(&path).map_err(NodeError::file("remove", &path))?;
+                notes.remove(Note::SinkPositions).map_err(NodeError::file("remove", &path))?;
                 BTreeMap::new()
             }
             stored => stored?,
         };
-        // The positions of sinks that stay down would otherwise never get a checksum.
-        let path = directory.join(POSITIONS_FILE);
-        checked_json::add_to_file(&path).map_err(NodeError::file("write", &path))?;
+        // The positions of sinks that stay down would otherwise neither get a checksum nor move into the database.
+        if notes.has_old_file(Note::SinkPositions) {
+            write_positions(&notes, stored.clone())?;
+        }
 
         let position = |(name, next_block)| (name, Position { next_block, problem: None, reported: Instant::now() });
         let sinks = Mutex::new(stored.clone().into_iter().map(position).collect());
@@ -93,7 +87,7 @@ impl SinkPositions {
         let history = history.clone();
         let archive = Mutex::default();
         let stored = Mutex::new(stored);
-        let positions = Self { storage, directory, history, archive, sinks, stored };
+        let positions = Self { storage, notes, history, archive, sinks, stored };
         if lacks_archive {
             // An archiver that never starts then shows as a sink that is behind.
             tracing::warn!("--history.days prunes nothing until pervade-archiver runs with the role archive");
@@ -116,14 +110,6 @@ impl SinkPositions {
         let needed = || NeededBlocks::now(&self.storage, &self.history);
         let kept = stored.get(ARCHIVE_SINK).map(|next| self.archive.lock().first_held(*next, first, needed));
         self.storage.set_hold(Holder::Archive, kept.map(BlockHold::unlimited));
-    }
-
-    fn save(&self, sinks: BTreeMap<String, Option<u64>>) -> Result<(), NodeError> {
-        let path = self.directory.join(POSITIONS_FILE);
-        let bytes = checked_json::encode(&PositionsFile { version: FILE_VERSION, sinks });
-        let bytes = bytes.map_err(NodeError::file("write", &path))?;
-        fs::create_dir_all(&self.directory).map_err(NodeError::file("create", &self.directory))?;
-        write_atomically(&path, &bytes)
     }
 
     fn apply(&self, report: &SinkReport) -> Result<(), String> {
@@ -165,7 +151,7 @@ impl SinkRegistry for SinkPositions {
         let positions: BTreeMap<_, _> =
             self.sinks.lock().iter().map(|(name, sink)| (name.clone(), sink.next_block)).collect();
         if *stored != positions {
-            self.save(positions.clone()).map_err(|error| {
+            write_positions(&self.notes, positions.clone()).map_err(|error| {
                 tracing::warn!(%error, "failed to store the positions of the sinks");
                 "the node cannot store the position; see its log"
             })?;
@@ -217,22 +203,37 @@ fn set_gauges(name: &str, lag_blocks: u64, lag_seconds: u64, problem: Option<Sin
     gauge!("pervade_sink_pruned", &labels).set(u8::from(problem == Some(SinkProblem::Pruned)));
 }
 
-/// Returns the claims of the archive and of the other sinks whose positions are in `directory`, for a node that is not
-/// running. A sink that needs a block before `first` has nothing left to wait for.
+/// Returns the claims of the archive and of the other sinks for a node that is not running. A sink that needs a block
+/// before `first` has nothing left to wait for.
 ///
 /// # Errors
 /// Returns an error if the positions cannot be read.
-pub fn stored_holds(directory: &Path, first: u64) -> Result<Vec<(Holder, BlockHold)>, NodeError> {
-    let mut positions = read_positions(directory)?;
+pub fn stored_holds(datadir: &DataDir, first: u64) -> Result<Vec<(Holder, BlockHold)>, NodeError> {
+    let notes = Notes::read_only(datadir)?;
+    let mut positions = read_positions(&notes)?;
+    if positions.is_empty()
+        && let Some(damage) = notes.damage()
+    {
+        return Err(NodeError::file("read", datadir.agreements())(io::Error::other(damage)));
+    }
     let unarchived = positions.remove(ARCHIVE_SINK).map(|next| next.unwrap_or(0));
     let undelivered = positions.into_values().flatten().filter(|next| *next >= first).min();
     let claims = [(Holder::Archive, unarchived), (Holder::Sinks, undelivered)];
     Ok(claims.into_iter().filter_map(|(holder, block)| Some((holder, BlockHold::unlimited(block?)))).collect())
 }
 
-fn read_positions(directory: &Path) -> Result<BTreeMap<String, Option<u64>>, NodeError> {
-    let path = directory.join(POSITIONS_FILE);
-    let stored = match checked_json::read(&path) {
+fn write_positions(notes: &Notes, sinks: BTreeMap<String, Option<u64>>) -> Result<(), NodeError> {
+    let json = serde_json::to_vec(&PositionsFile { version: FILE_VERSION, sinks }).map_err(io::Error::from);
+    let written = json.and_then(|json| notes.write(Note::SinkPositions, &json));
+    written.map_err(NodeError::file("write", notes.path(Note::SinkPositions)))
+}
+
+fn read_positions(notes: &Notes) -> Result<BTreeMap<String, Option<u64>>, NodeError> {
+    let parse = |json: Vec<u8>| {
+        serde_json::from_slice::<PositionsFile>(&json)
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    };
+    let stored = match notes.read(Note::SinkPositions).and_then(|json| json.map(parse).transpose()) {
         Ok(None) => Ok(BTreeMap::new()),
         Ok(Some(PositionsFile { version: FILE_VERSION, sinks })) => Ok(sinks),
         Ok(Some(PositionsFile { version, .. })) => {
@@ -243,12 +244,17 @@ fn read_positions(directory: &Path) -> Result<BTreeMap<String, Option<u64>>, Nod
         }
         Err(error) => Err(error),
     };
-    stored.map_err(NodeError::file("read", path))
+    stored.map_err(NodeError::file("read", notes.path(Note::SinkPositions)))
 }
 
-/// Reads the positions and cursors in `directory`, and describes each problem.
-pub(crate) fn check_files(directory: &Path, genesis_hash: B256) -> io::Result<Vec<String>> {
-    let mut problems = Vec::from_iter(read_positions(directory).err().map(|error| error.to_string()));
+/// Describes the problem with the stored positions, if there is one.
+pub(crate) fn check_positions(notes: &Notes) -> Option<String> {
+    read_positions(notes).err().map(|error| error.to_string())
+}
+
+/// Reads the cursors in `directory`, and describes each problem.
+pub(crate) fn check_cursors(directory: &Path, genesis_hash: B256) -> io::Result<Vec<String>> {
+    let mut problems = Vec::new();
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "cursor") {
@@ -307,6 +313,8 @@ pub fn start(sinks: Vec<Sink>, calls: LocalCalls, shutdown: Shutdown) -> JoinHan
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{agreements::start_over, notes::tests::open_at};
+    use pervade_records::DATABASE_FILE;
 
     #[test]
     fn a_restored_pruning_node_claims_the_blocks_that_its_sinks_lack() {
@@ -319,9 +327,38 @@ mod tests {
     #[test]
     fn a_stopped_node_holds_blocks_for_the_sinks_that_can_still_catch_up() {
         let directory = tempfile::tempdir().unwrap();
-        let file = r#"{"version":1,"sinks":{"archive":30,"erp":20,"kafka":40,"lost":9,"new":null}}"#;
-        fs::write(directory.path().join("positions.json"), file).unwrap();
+        let datadir = DataDir::new(directory.path());
+        let file = Note::SinkPositions.old_file(&datadir);
+        let of_release_0_4_0 = r#"{"version":1,"sinks":{"archive":30,"erp":20,"kafka":40,"lost":9,"new":null}}"#;
+        fs::create_dir(datadir.sinks()).unwrap();
+        fs::write(&file, of_release_0_4_0).unwrap();
         let expected = [(Holder::Archive, BlockHold::unlimited(30)), (Holder::Sinks, BlockHold::unlimited(20))];
-        assert_eq!(stored_holds(directory.path(), 10).unwrap(), expected);
+        assert_eq!(stored_holds(&datadir, 10).unwrap(), expected);
+
+        let notes = open_at(&datadir, 4);
+        write_positions(&notes, read_positions(&notes).unwrap()).unwrap();
+        assert!(!file.exists());
+        assert_eq!(stored_holds(&datadir, 10).unwrap(), expected);
+    }
+
+    #[test]
+    fn positions_that_the_database_has_lost_do_not_pass_for_none() {
+        let directory = tempfile::tempdir().unwrap();
+        let datadir = DataDir::new(directory.path());
+        write_positions(&open_at(&datadir, 4), BTreeMap::from([("erp".to_owned(), Some(20))])).unwrap();
+        start_over(&datadir).unwrap();
+        assert_eq!(stored_holds(&datadir, 10).unwrap(), [(Holder::Sinks, BlockHold::unlimited(20))]);
+
+        let error = || stored_holds(&datadir, 10).unwrap_err().to_string();
+        let database = datadir.agreements().join(DATABASE_FILE);
+        fs::remove_file(&database).unwrap();
+        assert!(error().contains("records.redb is missing"), "{}", error());
+        fs::write(&database, "nothing of a database").unwrap();
+        assert!(error().contains("repair-agreements"), "{}", error());
+        start_over(&datadir).unwrap();
+        assert!(error().contains("sink-positions.json") && error().contains(REMEDY), "{}", error());
+
+        fs::remove_file(Note::SinkPositions.record_file(&datadir)).unwrap();
+        assert!(stored_holds(&datadir, 10).unwrap().is_empty());
     }
 }

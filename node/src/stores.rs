@@ -9,7 +9,7 @@ pub const DATA_DIRECTORY: Format = Format::new("data directory", 1, &[]);
 pub const TXPOOL: Format = Format::new("transaction pool", 1, &[]);
 /// The format of the sign state and the write-ahead log, in a node or a remote signer.
 pub const SIGN_STATE: Format = Format::new("sign state", 1, &[]).with_lock_file(SIGNER_LOCK_FILE);
-/// The format of the positions of sinks, and of the cursors of those that run inside the node.
+/// The format of the cursors of the sinks that run inside the node, and of the positions in the file of release 0.4.0.
 pub const SINKS: Format = Format::new("store of sinks", 1, &[]);
 
 /// The lock file that gives a remote signer exclusive use of the sign state.

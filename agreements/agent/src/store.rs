@@ -119,6 +119,11 @@ impl RecordStore {
         }
     }
 
+    /// Returns the records, in which the node keeps some of its own, unless release 0.4.0 can still read this store.
+    pub fn database(&self) -> Option<&Records> {
+        (!self.has_first_format).then_some(&self.records)
+    }
+
     /// Keeps the chain's database open until this store is closed. A node that stops waits only for that database.
     #[must_use]
     pub fn closing_before(mut self, chain: &Storage) -> Self {

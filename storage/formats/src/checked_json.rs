@@ -1,4 +1,5 @@
-//! Small JSON files with a checksum: cursors, positions, notes and caches.
+//! JSON with a checksum, for what cannot be a row of a database: the cursor files of sinks, large records, and the files
+//! that release 0.4.0 must still read.
 //!
 //! ```text
 //! {"version":1,"next":12,"crc32c":"…"}
@@ -7,7 +8,7 @@
 //! The last member is the CRC-32C of the object without it, in eight hexadecimal digits. The file is thus still JSON,
 //! which an older release can read if it ignores unknown members. A file without that member is accepted, because an
 //! older release has written it, or an operator has edited it on purpose.
-use serde::{Serialize, de::DeserializeOwned, de::IgnoredAny};
+use serde::{Serialize, de::DeserializeOwned};
 use std::{
     borrow::Cow,
     fs,
@@ -18,8 +19,6 @@ use std::{
 const LABEL: &str = r#","crc32c":""#;
 const DIGITS: usize = 8;
 const END: &str = r#""}"#;
-/// The permissions of a file that [`add_to_file`] rewrites.
-const FILE_MODE: u32 = 0o600;
 static CRC: crc::Crc<u32, crc::Table<16>> = crc::Crc::<u32, crc::Table<16>>::new(&crc::CRC_32_ISCSI);
 
 /// Adds the checksum to a JSON object that has at least one member.
@@ -62,7 +61,8 @@ pub fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
 /// # Errors
 /// Returns an error of the kind [`ErrorKind::InvalidData`] if the contents are damaged.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    parse(&verify(bytes)?)
+    // The conversion of serde_json would give a truncated file another kind.
+    serde_json::from_slice(&verify(bytes)?).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
 }
 
 /// Reads a file, if it exists.
@@ -74,29 +74,6 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         bytes => decode(&bytes?).map(Some),
     }
-}
-
-/// Adds the checksum to a file durably, unless it is absent, damaged or has one. The caller must be its only writer.
-///
-/// # Errors
-/// Returns an error if the file cannot be read or written.
-pub fn add_to_file(path: &Path) -> io::Result<()> {
-    let bytes = match fs::read(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        bytes => bytes?,
-    };
-    // Damage is left for the file's reader, which knows the remedy.
-    match verify(&bytes) {
-        Ok(Cow::Borrowed(json)) if json.ends_with(b"}") && parse::<IgnoredAny>(json).is_ok() => {
-            pervade_host::fs::replace_with_mode(path, &with_checksum(json), FILE_MODE)
-        }
-        _ => Ok(()),
-    }
-}
-
-fn parse<T: DeserializeOwned>(json: &[u8]) -> io::Result<T> {
-    // The conversion of serde_json would give a truncated file another kind.
-    serde_json::from_slice(json).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
 }
 
 fn digits_of(json: &[u8]) -> String {
@@ -136,25 +113,5 @@ mod tests {
         };
         assert_eq!(unnoticed(&with_checksum(PLAIN.as_bytes())), 0);
         assert!(unnoticed(PLAIN.as_bytes()) > 0, "the control has no checksum");
-    }
-
-    #[test]
-    fn only_an_intact_file_gets_a_checksum_and_only_once() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("lease");
-        add_to_file(&path).unwrap();
-        assert_eq!(read::<Value>(&path).unwrap(), None);
-
-        fs::write(&path, format!("{PLAIN}\n")).unwrap();
-        for _ in 0..2 {
-            assert_eq!(read::<Value>(&path).unwrap().unwrap().to_string(), PLAIN);
-            add_to_file(&path).unwrap();
-            assert_eq!(fs::read(&path).unwrap(), with_checksum(PLAIN.as_bytes()));
-        }
-        for damaged in [fs::read_to_string(&path).unwrap().replace(":12", ":13"), "{\"next\":}".to_owned()] {
-            fs::write(&path, &damaged).unwrap();
-            add_to_file(&path).unwrap();
-            assert_eq!(fs::read_to_string(&path).unwrap(), damaged);
-        }
     }
 }

@@ -32,6 +32,7 @@ use pervade_formats::FORMAT_FILE;
 use pervade_node::{
     config::{ChainOptions, NodeConfig, NodeOptions},
     datadir::DataDir,
+    notes::LISTS_RECORD,
 };
 use pervade_private_store::{Store, StoreEntry};
 use pervade_records::{DATABASE_FILE, PACK_FILE, Records};
@@ -262,7 +263,9 @@ pub(super) fn copy_tree(
             names.retain(|name| !JOURNAL_ENTRIES.iter().any(|entry| name == Path::new(entry)));
         }
         let has_records = from.join(DATABASE_FILE).exists();
-        names.retain(|name| !has_records || (name != Path::new(DATABASE_FILE) && name != Path::new(PACK_FILE)));
+        // The lists are a cache, and a file only if they are large.
+        let left_out = [DATABASE_FILE, PACK_FILE, LISTS_RECORD].map(Path::new);
+        names.retain(|name| !has_records || !left_out.contains(&name.as_path()));
 
         // The bookmark of agreements is a file or in the pack, and must not be newer than the records that it calls finished.
         let is_directory = |name: &&PathBuf| from.join(name).is_dir();

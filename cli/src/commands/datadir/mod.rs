@@ -314,7 +314,7 @@ fn prune(args: &PruneArgs) -> Result<(), CliError> {
         let storage = ledger.storage();
         let is_ignored =
             |holder: Holder| if holder == Holder::Archive { args.ignore_archive } else { args.ignore_sinks };
-        let mut holds = stored_holds(&args.data.datadir()?.sinks(), storage.first_block())?;
+        let mut holds = stored_holds(&args.data.datadir()?, storage.first_block())?;
         holds.retain(|(holder, _)| !is_ignored(*holder));
         holds.iter().for_each(|(holder, hold)| storage.set_hold(*holder, Some(*hold)));
 
