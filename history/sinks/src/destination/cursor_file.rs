@@ -7,6 +7,7 @@
 //! Once the sink has run with `--private`, the file also has `"hasPrivate":true`, so that erasures go on without that flag.
 //!
 //! A second file, with the added extension `.omitted`, has the ID of each event that the target has refused, one per line.
+//! That list is for the operator, and has no checksum. The cursor therefore has its first block, as `"firstOmitted":N`.
 use super::other_chain;
 use crate::{Batch, Cursor, EventId, SinkError};
 use alloy_primitives::B256;
@@ -29,6 +30,8 @@ struct Contents {
     next: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_private: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_omitted: Option<u64>,
 }
 
 /// An open cursor file, which no other sink can use meanwhile.
@@ -49,16 +52,18 @@ impl CursorFile {
         let lock_path = path.with_added_extension("lock");
         let lock = File::create(&lock_path).map_err(SinkError::file(&lock_path))?;
         lock.try_lock().map_err(|_| SinkError::file(path)("another sink is using this cursor"))?;
-        let (next, has_private) = read(path, genesis_hash)?.unzip();
-        let has_private = has_private.unwrap_or_default();
+        let (next, contents) = read(path, genesis_hash)?.unzip();
+        let has_private = contents.as_ref().is_some_and(|contents| contents.has_private);
         let omissions = omissions_of(path);
-        let listed = match fs::read_to_string(&omissions) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-            text => text.map_err(SinkError::file(&omissions))?,
+        let first_omitted = match fs::read(&omissions) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            listed => {
+                let listed = listed.map_err(SinkError::file(&omissions))?;
+                // A cursor of release 0.4.0 does not have the block.
+                contents.and_then(|contents| contents.first_omitted).or_else(|| first_block_in(&listed))
+            }
         };
-        // The cursor has not passed an event whose line a crash has cut off.
-        let blocks = listed.lines().filter_map(|line| line.parse::<EventId>().ok()).map(|id| id.block);
-        let first_omitted = AtomicU64::new(blocks.min().unwrap_or(u64::MAX));
+        let first_omitted = AtomicU64::new(first_omitted.unwrap_or(u64::MAX));
         Ok(Self { path: path.to_owned(), genesis_hash, next, has_private, first_omitted, _lock: lock })
     }
 
@@ -110,6 +115,7 @@ impl CursorFile {
             genesis_hash: self.genesis_hash,
             next: next.to_string(),
             has_private: self.has_private,
+            first_omitted: self.first_omitted_block(),
         };
         let path = self.path.clone();
         let written = tokio::task::spawn_blocking(move || write(&path, &contents)).await;
@@ -127,8 +133,8 @@ pub fn read_cursor(path: &Path, genesis_hash: B256) -> Result<Option<Cursor>, Si
     Ok(read(path, genesis_hash)?.map(|(cursor, _)| cursor))
 }
 
-/// Returns the cursor, and whether the target may have private readings.
-fn read(path: &Path, genesis_hash: B256) -> Result<Option<(Cursor, bool)>, SinkError> {
+/// Returns the cursor, and the contents from which it was parsed.
+fn read(path: &Path, genesis_hash: B256) -> Result<Option<(Cursor, Contents)>, SinkError> {
     let damaged = |reason: String| unusable_cursor(path, &format!("the cursor is damaged: {reason}"));
     let contents = match checked_json::read::<Contents>(path) {
         Ok(Some(contents)) => contents,
@@ -144,7 +150,8 @@ fn read(path: &Path, genesis_hash: B256) -> Result<Option<(Cursor, bool)>, SinkE
         let reason = other_chain(&contents.genesis_hash.to_string(), genesis_hash).detail;
         return Err(unusable_cursor(path, &reason));
     }
-    Ok(Some((contents.next.parse().map_err(damaged)?, contents.has_private)))
+    let cursor = contents.next.parse().map_err(damaged)?;
+    Ok(Some((cursor, contents)))
 }
 
 /// Returns the error for a cursor file from which a sink cannot continue.
@@ -153,6 +160,11 @@ pub(crate) fn unusable_cursor(path: &Path, reason: &str) -> SinkError {
         "{reason}; to deliver again, delete this file, and set --from-block to earliest, or to a block whose events the \
          target already has"
     ))
+}
+
+/// Returns the first block in a list of omitted events. The cursor has not passed one whose line a crash has cut off.
+fn first_block_in(list: &[u8]) -> Option<u64> {
+    String::from_utf8_lossy(list).lines().filter_map(|line| line.parse::<EventId>().ok()).map(|id| id.block).min()
 }
 
 fn omissions_of(cursor: &Path) -> PathBuf {
@@ -209,6 +221,23 @@ mod tests {
         assert_eq!(file.first_omitted_block(), None);
         file.note_omission(EventId::start_of(12)).await.unwrap();
         assert_eq!(file.first_omitted_block(), Some(12));
+    }
+
+    #[tokio::test]
+    async fn damage_to_the_list_of_omitted_events_does_not_release_their_blocks() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("erp.cursor");
+        let open = || CursorFile::open(&path, B256::ZERO).unwrap();
+        let mut file = open();
+        file.note_omission(EventId::start_of(7)).await.unwrap();
+        file.save(EventId::start_of(12).into()).await.unwrap();
+        drop(file);
+        fs::write(omissions_of(&path), format!("{}\n", EventId::start_of(17))).unwrap();
+        assert_eq!(open().first_omitted_block(), Some(7));
+
+        // Without the cursor, the same damage counts.
+        fs::remove_file(&path).unwrap();
+        assert_eq!(open().first_omitted_block(), Some(17));
     }
 
     #[tokio::test]
