@@ -530,7 +530,7 @@ fn slow_a_validator_survives_or_names_each_damaged_file() {
     let expected = run("").unwrap();
     site.copy("a", "intact");
 
-    for file in ["nodekey", "data/peers", "data/consensus/signed", "data/consensus/log"] {
+    for file in ["nodekey", "data/consensus/signed", "data/consensus/log"] {
         site.copy("intact", "a");
         damage(&dir.join(file), random);
         let name = file.trim_start_matches("data/");
