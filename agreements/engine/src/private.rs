@@ -13,7 +13,7 @@ use pervade_billing::{
 };
 use pervade_contracts::private::{BatchHeader, Edge, Period, PrivateStream};
 use pervade_history::{HistoryError, private::latest_state};
-use pervade_private_access::{Mappings, NeighborQuestion, NeighborSearch};
+use pervade_private_access::{CounterSearch, Mappings, NeighborQuestion, NeighborSearch};
 use pervade_private_store::{
     Access, Commitment, Erasure, LoadedBatch, MessageFault, ScanVisitor, Scope, Store, StoredMessage, Tombstone,
 };
@@ -91,7 +91,7 @@ pub(crate) fn neighbors(
                 filtered.push(it);
                 questions.push(question);
             } else {
-                found.extend(search.find::<AgreementError>(&mut state, it.device, edge)?.map(|time| (it, time)));
+                found.extend(search.zone_end::<AgreementError>(&mut state, it.device, edge)?.map(|time| (it, time)));
             }
         }
         let times = search.neighbors::<AgreementError>(&mut state, &questions, &|| evaluator.deadline.check())?;
@@ -99,6 +99,39 @@ pub(crate) fn neighbors(
         Ok(found)
     })?;
     Ok(found.into_iter().flatten().collect())
+}
+
+/// Returns those of some devices that pass a test, which gets the device's tag. Each is given as its stream and its tag.
+pub(crate) fn select_by_counters(
+    evaluator: &Evaluator<'_>,
+    devices: impl Iterator<Item = (B256, B256)>,
+    test: impl Fn(&mut CounterSearch<'_>, B256) -> Result<bool> + Sync,
+) -> Result<BTreeSet<(B256, B256)>> {
+    let engine = evaluator.engine;
+    let mut by_stream = BTreeMap::<B256, Vec<B256>>::new();
+    for (stream, tag) in devices {
+        by_stream.entry(stream).or_default().push(tag);
+    }
+
+    let mut selected = BTreeSet::new();
+    for (stream, tags) in by_stream {
+        let Some((store, _)) = open(evaluator, stream)? else { continue };
+        let shares = Vec::from_iter(tags.chunks(share_size(tags.len())));
+        let passed = in_parallel(shares.len(), |index| -> Result<_> {
+            let domain = engine.spec().signing_domain();
+            let state = latest_state(&engine.stores);
+            let mut search = CounterSearch { store, stream, domain, state, mappings: Mappings::default() };
+            let mut own = Vec::new();
+            for &tag in shares[index] {
+                if test(&mut search, tag)? {
+                    own.push((stream, tag));
+                }
+            }
+            Ok(own)
+        })?;
+        selected.extend(passed.into_iter().flatten());
+    }
+    Ok(selected)
 }
 
 fn question_of(it: &DeviceEdge) -> Option<NeighborQuestion> {

@@ -4,8 +4,11 @@
 //! only if the node shows one of these:
 //!
 //! - It has a reading within the reach of the start.
-//! - It has no earlier reading either. A public one counts only with the mapping, trust level and key of its source.
+//! - It has no earlier reading either.
 //! - It still reports or has yet to, the start is far ahead, and no agreement on chain can bill it until then.
+//!
+//! A reading counts only if the meter's source can use it. An owner that does not get the items knows no source, so it
+//! takes the reading of any counter, and leaves out the devices without one.
 //!
 //! The previous tenant can also sign or extend its agreement last. That review then objects if the next agreement's first
 //! bill may lack the reading. It must be able to find that agreement, so the third case needs a meter that all can see.
@@ -17,7 +20,7 @@ use crate::{
     evaluator::Evaluator,
     involved::shares,
     names::device_id,
-    public,
+    private, public,
     record::{Head, terms},
     registry::Registry,
     table::{Candidates, Hint, Wanted},
@@ -25,7 +28,7 @@ use crate::{
 use alloy_primitives::B256;
 use pervade_billing::{
     Terms,
-    sources::{Channel, DeviceEdge},
+    sources::{Channel, DeviceEdge, filter_of},
 };
 use pervade_contracts::{
     Rules,
@@ -33,6 +36,7 @@ use pervade_contracts::{
     private::{DAY_SECONDS, Edge, NEIGHBOR_SECONDS_MAX, Side, reaches_far},
 };
 use pervade_history::{HistoryError, private::latest_state};
+use pervade_readings::series::SourceFilter;
 use pervade_rpc_types::AgreementStatus;
 use pervade_terms::{
     parameters::Schema,
@@ -59,12 +63,28 @@ struct Meter {
     device: B256,
     /// The channel of a public thing. It is `None` for a private device.
     channel: Option<Channel>,
+    /// The readings of a private device that its source can use, if the node has the items.
+    filter: Option<SourceFilter>,
 }
 
 impl Meter {
     fn of(offer: &Offer, source: &Source) -> Self {
-        let is_private = offer.streams.iter().any(|it| it.may_share(source));
-        Self { thing: source.thing, device: source.device, channel: (!is_private).then(|| Channel::of(source)) }
+        let device = Self::of_device(source.thing, source.device);
+        if offer.streams.iter().any(|it| it.may_share(source)) {
+            Self { filter: Some(filter_of(source)), ..device }
+        } else {
+            Self { channel: Some(Channel::of(source)), ..device }
+        }
+    }
+
+    /// Returns a meter whose source is unknown. It precedes all others of its device.
+    const fn of_device(thing: B256, device: B256) -> Self {
+        Self { thing, device, channel: None, filter: None }
+    }
+
+    /// Returns the stream and the tag, if the meter's source is unknown.
+    fn without_source(&self) -> Option<(B256, B256)> {
+        (self.channel.is_none() && self.filter.is_none()).then(|| (self.thing, self.name()))
     }
 
     /// Returns the device's tag, or else its thing.
@@ -168,7 +188,7 @@ fn times_of_items(offer: &Offer, annex: &Annex, end: u64) -> Vec<(Meter, Range<u
 fn times_of_shares(engine: &Agreements, offer: &Offer, end: u64) -> Result<Vec<(Meter, Range<u64>)>> {
     let mut all = Vec::new();
     for shared in shares(engine, offer)? {
-        let meter = Meter { thing: shared.stream, device: shared.device, channel: None };
+        let meter = Meter::of_device(shared.stream, shared.device);
         let until = if shared.until == 0 { end } else { shared.until.min(end) };
         all.push((meter, offer.boundary(0).max(shared.from)..until));
     }
@@ -182,6 +202,13 @@ fn joined(all: Vec<(Meter, Range<u64>)>) -> Times {
         *known = known.start.min(time.start)..known.end.max(time.end);
     }
     times
+}
+
+/// Returns whether a meter is billed until a Unix second. Another mapping does not make a private device another meter.
+fn is_billed_until(times: &Times, meter: Meter, time: u64) -> bool {
+    let first = Meter { filter: None, ..meter };
+    let mut own = times.range(first..).take_while(|(it, _)| first == Meter { filter: None, ..**it });
+    own.any(|(_, billed)| time <= billed.end)
 }
 
 fn is_metered(offer: &Offer) -> bool {
@@ -280,6 +307,7 @@ impl Check<'_, '_> {
             let latest = start.min(now);
             let meters = older_than(evaluator, meters.clone(), earliest)?;
             check_role(self.has_private_role, &meters)?;
+            let meters = self.with_counters(meters)?;
 
             let (_, distant) = split_by_reading(evaluator, meters, earliest..=latest)?;
             let recent = latest.saturating_sub(RECENT_SECONDS)..=latest;
@@ -315,7 +343,7 @@ impl Check<'_, '_> {
         let evaluator = self.evaluator;
         let Change { old, new, .. } = &self.change;
         let now = evaluator.engine.storage().head().header().timestamp;
-        let ended_before = |meter: &Meter, time: u64| old.get(meter).is_none_or(|it| it.end < time);
+        let ended_before = |meter: &Meter, time: u64| !is_billed_until(old, *meter, time);
         let longer = new.iter().filter(|(meter, time)| ended_before(meter, time.end)).map(|(meter, _)| *meter);
         let later = evaluator.offer.boundary(0).saturating_add(1)..=u64::MAX;
 
@@ -328,7 +356,7 @@ impl Check<'_, '_> {
             let enters_reach = |meter: &Meter| {
                 new.get(meter).is_some_and(|it| it.start < start && earliest <= it.end) && ended_before(meter, earliest)
             };
-            let mut meters = Vec::from_iter(next.meters.iter().copied().filter(enters_reach));
+            let mut meters = self.with_counters(Vec::from_iter(next.meters.iter().copied().filter(enters_reach)))?;
 
             // Until the reach begins, any meter can still fall silent.
             if earliest <= now && !meters.is_empty() {
@@ -342,6 +370,20 @@ impl Check<'_, '_> {
             }
         }
         Ok(None)
+    }
+
+    /// Drops the shared devices that have no counter, such as a source of prices. No search then reads all their messages.
+    fn with_counters(&self, mut meters: Vec<Meter>) -> Result<Vec<Meter>> {
+        let evaluator = self.evaluator;
+        if !self.has_private_role || evaluator.engine.stores.private.is_none() {
+            return Ok(meters);
+        }
+        let devices = meters.iter().filter_map(Meter::without_source);
+        let others = private::select_by_counters(evaluator, devices, |search, tag| {
+            search.lacks_counters::<AgreementError>(tag, &|| evaluator.deadline.check())
+        })?;
+        meters.retain(|it| it.without_source().is_none_or(|device| !others.contains(&device)));
+        Ok(meters)
     }
 
     /// Returns the other agreements that can bill some meters in some Unix seconds, on one side of the offer's start.
@@ -415,7 +457,7 @@ impl Check<'_, '_> {
                 if side == Side::Before && things.len() == THINGS_MAX {
                     things.extend(meters.iter().filter(|it| it.channel.is_some()).map(|it| it.thing));
                 }
-                let whole = |thing| (Meter { thing, device: B256::ZERO, channel: None }, offer.boundary(0)..end);
+                let whole = |thing| (Meter::of_device(thing, B256::ZERO), offer.boundary(0)..end);
                 times_of_shares(engine, offer, end)?.into_iter().chain(things.into_iter().map(whole)).collect()
             };
 
@@ -469,20 +511,28 @@ fn split_by_reading(
     let Some(length) = seconds.end().checked_sub(*seconds.start()) else { return Ok((Vec::new(), meters)) };
     let edge = Edge { side: Side::Before, time: *seconds.end(), margin: u32::try_from(length).unwrap_or(u32::MAX) };
     let edge_of =
-        |it: &Meter| DeviceEdge { stream: it.thing, device: it.device, channel: it.channel, filter: None, edge };
+        |it: &Meter| DeviceEdge { stream: it.thing, device: it.device, channel: it.channel, filter: it.filter, edge };
 
-    let (public_edges, private_edges): (Vec<_>, Vec<_>) =
-        meters.iter().map(edge_of).partition(|it| it.channel.is_some());
-    let mut found = evaluator.neighbors(&BTreeSet::from_iter(private_edges))?;
+    let private_edges = BTreeSet::from_iter(meters.iter().filter(|it| it.filter.is_some()).map(edge_of));
+    let public_edges = Vec::from_iter(meters.iter().filter(|it| it.channel.is_some()).map(edge_of));
+    let mut found = evaluator.neighbors(&private_edges)?;
     if !public_edges.is_empty() {
         found.extend(public::any_readings(evaluator, edge, &public_edges)?);
     }
-    Ok(meters.into_iter().partition(|it| found.get(&edge_of(it)).is_some_and(|time| seconds.contains(time))))
+    let devices = meters.iter().filter_map(Meter::without_source);
+    let counting = private::select_by_counters(evaluator, devices, |search, tag| {
+        search.has_reading::<AgreementError>(tag, &seconds, &|| evaluator.deadline.check())
+    })?;
+
+    Ok(meters.into_iter().partition(|it| match it.without_source() {
+        Some(device) => counting.contains(&device),
+        None => found.get(&edge_of(it)).is_some_and(|time| seconds.contains(time)),
+    }))
 }
 
 /// Returns the meters of one device of a thing, or of the whole thing if `device` is zero.
 fn meters_of(meters: &BTreeSet<Meter>, thing: B256, device: B256) -> impl Iterator<Item = Meter> {
-    let first = Meter { thing, device, channel: None };
+    let first = Meter::of_device(thing, device);
     meters.range(first..).copied().take_while(move |it| it.thing == thing && (device.is_zero() || it.device == device))
 }
 
@@ -491,7 +541,7 @@ mod tests {
     use super::*;
 
     fn private_meter(stream: u8, device: u8) -> Meter {
-        Meter { thing: B256::repeat_byte(stream), device: B256::repeat_byte(device), channel: None }
+        Meter::of_device(B256::repeat_byte(stream), B256::repeat_byte(device))
     }
 
     fn public_meter(thing: u8) -> Meter {

@@ -15,6 +15,7 @@
 //! This crate does not write to the store, talk to peers or check a client's role.
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod counters;
 mod mappings;
 mod neighbors;
 mod questions;
@@ -23,6 +24,7 @@ mod replays;
 mod service;
 mod tombstones;
 
+pub use counters::{CounterSearch, SAMPLED_MESSAGES};
 pub use mappings::{Mappings, MessageDates};
 pub use neighbors::{NEIGHBOR_MESSAGES_MAX, NeighborSearch};
 pub use questions::{ANSWER_BATCHES_MAX, NeighborAnswer, NeighborAnswers, NeighborQuestion};

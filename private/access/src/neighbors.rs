@@ -17,15 +17,6 @@ use std::ops::RangeInclusive;
 /// The most messages in a zone, if none of them has a reading.
 pub const NEIGHBOR_MESSAGES_MAX: usize = 16;
 
-/// The message with which a walk from an edge ends.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Until {
-    /// One with a usable reading.
-    Reading,
-    /// That, or any whose mapping reads a counter.
-    ReadingOrMeter,
-}
-
 /// A search for neighbors in one stream.
 pub struct NeighborSearch<'a> {
     /// The node's store.
@@ -71,34 +62,6 @@ impl<'a> NeighborSearch<'a> {
         device: B256,
         edge: Edge,
     ) -> Result<Option<u64>, E> {
-        self.walk(state, device, edge, if reaches_far(edge.margin) { Until::ReadingOrMeter } else { Until::Reading })
-    }
-
-    /// Like [`Self::zone_end`], but passes a meter's messages without a usable counter at any edge.
-    ///
-    /// # Errors
-    /// Returns an error if the state or the store cannot be read.
-    pub fn find<E: From<StorageError> + From<pervade_private_store::Error>>(
-        &mut self,
-        state: &mut PrivateState<'_, StateView>,
-        device: B256,
-        edge: Edge,
-    ) -> Result<Option<u64>, E> {
-        self.walk(state, device, edge, Until::Reading)
-    }
-
-    /// Returns whether the shared time has yet to start. Until then, each new reading would be the nearest in turn.
-    pub(crate) fn is_early(&self, edge: Edge) -> bool {
-        edge.side == Side::Before && self.now < edge.time
-    }
-
-    fn walk<E: From<StorageError> + From<pervade_private_store::Error>>(
-        &mut self,
-        state: &mut PrivateState<'_, StateView>,
-        device: B256,
-        edge: Edge,
-        until: Until,
-    ) -> Result<Option<u64>, E> {
         if self.is_early(edge) {
             return Ok(Some(edge.time));
         }
@@ -113,12 +76,17 @@ impl<'a> NeighborSearch<'a> {
             }
             walked = walked.join(stored.span);
             count += 1;
-            if count == NEIGHBOR_MESSAGES_MAX || self.ends_walk(state, &stored, until)? {
+            if count == NEIGHBOR_MESSAGES_MAX || self.ends_zone(state, &stored, edge)? {
                 let far_ms = if edge.side == Side::Before { walked.first_ms } else { walked.last_ms };
                 return Ok(Some(far_ms / 1_000));
             }
         }
         Ok(None)
+    }
+
+    /// Returns whether the shared time has yet to start. Until then, each new reading would be the nearest in turn.
+    pub(crate) fn is_early(&self, edge: Edge) -> bool {
+        edge.side == Side::Before && self.now < edge.time
     }
 
     /// Returns a query for the nearest message that has no time inside the edge, apart from the edge's own second.
@@ -139,17 +107,17 @@ impl<'a> NeighborSearch<'a> {
         DeviceQuery { device, times_ms: first_ms..=last_ms, batches, order, after: Some(after), limit: 1 }
     }
 
-    /// Returns whether a message ends a walk. A meter's reading must be of a counter, and not only a status. No bill counts
+    /// Returns whether a message ends a zone. A meter's reading must be of a counter, and not only a status. No bill counts
     /// a reading whose time is a substitute, as it can be after a power cut.
-    fn ends_walk(
+    fn ends_zone(
         &mut self,
         state: &mut PrivateState<'_, StateView>,
         stored: &StoredMessage,
-        until: Until,
+        edge: Edge,
     ) -> Result<bool, StorageError> {
         let decoder = self.mappings.load(state, stored.message.mapping)?;
         let counters = Vec::from_iter(decoder.into_iter().flat_map(|it| it.counters()));
-        if until == Until::ReadingOrMeter && !counters.is_empty() {
+        if reaches_far(edge.margin) && !counters.is_empty() {
             return Ok(true);
         }
 

@@ -18,7 +18,7 @@ use pervade_contracts::{
 };
 use pervade_readings::{
     Readings,
-    series::{Message, Provenance, Sample, key_id},
+    series::{Message, Provenance, Sample, SourceFilter, key_id},
 };
 use pervade_rules::Rules;
 use std::{
@@ -48,6 +48,16 @@ const STRAY_REASON: &str = "the message is one of very many that are replays, or
 pub(crate) fn required_by(source: &Source) -> Provenance {
     let key = (!source.key.is_empty()).then(|| key_id(source.keyType as u8, &source.key, source.mappingId));
     Provenance { mapping: source.mappingId, trust: source.minTrustLevel as u8, key }
+}
+
+/// Returns the readings of a private device that a source can use.
+pub fn filter_of(source: &Source) -> SourceFilter {
+    SourceFilter {
+        mapping: source.mappingId,
+        subject: source.subject,
+        property: source.property,
+        needs_signed_time: !source.key.is_empty(),
+    }
 }
 
 /// Returns the name under which a source's device reports.

@@ -1,5 +1,5 @@
 //! Decides which readings of a source count: exactly those that both parties and the arbiter can read.
-use super::Channel;
+use super::{Channel, filter_of};
 use crate::Period;
 use alloy_primitives::B256;
 use pervade_contracts::{
@@ -157,12 +157,7 @@ impl Reach {
 impl Narrowing<'_> {
     /// Returns the reach of a device in a shared window. Beyond the shared time, it ends with the nearest reading.
     fn reach(self, offer: &Offer, share: Share, source: &Source, window: Window) -> Reach {
-        let filter = reaches_far(offer.timing.marginSeconds).then(|| SourceFilter {
-            mapping: source.mappingId,
-            subject: source.subject,
-            property: source.property,
-            needs_signed_time: !source.key.is_empty(),
-        });
+        let filter = reaches_far(offer.timing.marginSeconds).then(|| filter_of(source));
         let edge = |side, time| {
             let edge = Edge { side, time, margin: offer.timing.marginSeconds };
             DeviceEdge { stream: share.stream, device: source.device, channel: None, filter, edge }

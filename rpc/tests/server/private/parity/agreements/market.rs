@@ -281,6 +281,12 @@ impl Market {
         id
     }
 
+    /// Lets a party propose an offer file, and returns the ID of the agreement.
+    pub(super) async fn offer_file(&self, key: &PrivateKeySigner, offer: Value) -> u64 {
+        self.approve(key, "pervade_draftAgreement", json!({"offer": offer})).await;
+        self.fixture.node.rpc.agreements.view(&IAgreements::agreementCountCall {}).unwrap()
+    }
+
     /// Lets a party propose an amendment file, and returns its review.
     pub(super) async fn propose(&self, key: &PrivateKeySigner, id: u64, amendment: Value) -> AgreementReview {
         self.approve(key, "pervade_draftAmendment", json!({"agreement": id, "amendment": amendment})).await

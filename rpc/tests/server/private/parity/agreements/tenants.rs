@@ -3,13 +3,13 @@ use super::{
     tables::{OFFICE, restarted},
     *,
 };
-use pervade_agreements::{Agreements, Viewer, draft_offer, restore_table, save_table, update_table};
+use pervade_agreements::{Agreements, Viewer, draft_offer, restore_table, review_offer, save_table, update_table};
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::{
     IGovernance,
     agreements::{Offer, THINGS_MAX},
 };
-use pervade_private_access::NeighborSearch;
+use pervade_private_access::{NeighborSearch, SAMPLED_MESSAGES};
 use pervade_rpc_types::{AgreementReview, FindingSeverity};
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -371,6 +371,69 @@ async fn long_the_review_objects_to_a_distant_last_reading_without_seeing_a_prev
         homes.report([(1, 198, 2)]).await;
         assert!(!objects(&homes, &offer).await, "the first bill has this reading");
     }
+}
+
+/// Returns homes in hour 2,400, and an offer for a private meter that has sent 200 status messages in that hour. The
+/// start is in hour 2,406, so the first bill's 92 days reach back to hour 198. The meter's last counter is from hour 197.
+async fn with_only_statuses_in_reach() -> (Homes, Value) {
+    let mut homes = Homes { strays: Some(Strays::Statuses), ..Homes::new(PRIVATE, |_| ()).await };
+    homes.market.wait_until(197 * 60);
+    homes.report([(1, 197, 0)]).await;
+    homes.send_strays(2_400).await;
+    let offer = homes.offer("2100-04-11T06:00:00Z", [1]);
+    (homes, offer)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_review_objects_to_a_private_meter_that_has_sent_only_status_messages_within_the_reach() {
+    let (mut homes, offer) = with_only_statuses_in_reach().await;
+    assert!(objects(&homes, &offer).await);
+    homes.report([(1, 198, 2)]).await;
+    assert!(!objects(&homes, &offer).await, "the first bill has this reading");
+}
+
+/// Lets two other members make an offer on the owner's meters, and removes the items from the owner's node.
+async fn offer_between_others(homes: &Homes, mut offer: Value) -> u64 {
+    offer["supplier"] = json!(arbiter_key().address());
+    offer["arbiter"] = json!(signer().address());
+    let market = &homes.market;
+    let id = market.offer_file(&arbiter_key(), offer).await;
+    market.fixture.records.0.lock().remove(&(market.get(id).hash, AgreementRecord::Items)).unwrap();
+    id
+}
+
+/// Like [`objects`], for the review of an owner that does not get the items.
+fn owner_objects(homes: &Homes, id: u64) -> bool {
+    let engine = homes.market.fixture.node.rpc.agreements.with_empty_caches();
+    let request = serde_json::from_value(json!({"agreement": id, "account": signer().address()})).unwrap();
+    is_distant(&review_offer(&engine, &OFFICE, request).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_owner_without_the_items_counts_only_the_reading_of_a_counter() {
+    let (mut homes, offer) = with_only_statuses_in_reach().await;
+    let id = offer_between_others(&homes, offer).await;
+    assert!(owner_objects(&homes, id));
+    homes.report([(1, 198, 2)]).await;
+    assert!(!owner_objects(&homes, id), "the first bill has this reading");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_owner_without_the_items_does_not_object_to_a_device_without_a_counter() {
+    let mut homes = Homes { strays: Some(Strays::Statuses), ..Homes::new(PRIVATE, |_| ()).await };
+    for hour in 1..=SAMPLED_MESSAGES.div_ceil(200) as u64 {
+        homes.send_strays(hour).await;
+    }
+    // Another agreement shares the device until the start, which is so far ahead that a meter could still fall silent.
+    let mut old = homes.offer("2100-01-02T06:00:00Z", [1]);
+    old["period"] = json!("99d");
+    homes.market.agree_to_file(old).await;
+    let id = offer_between_others(&homes, homes.offer("2100-04-11T06:00:00Z", [1])).await;
+    assert!(!owner_objects(&homes, id));
+
+    homes.market.wait_until(12 * 60);
+    homes.report([(1, 12, 0)]).await;
+    assert!(owner_objects(&homes, id), "the device is a meter");
 }
 
 #[tokio::test(flavor = "multi_thread")]
