@@ -5,6 +5,8 @@ use core::ops::RangeInclusive;
 const LONG_MARGIN_SECONDS_MIN: u32 = 86_400;
 /// How distant the nearest reading of such a device can be. A reader must fetch a proof for each batch in between.
 pub const NEIGHBOR_SECONDS_MAX: u32 = 92 * 86_400;
+/// The most messages that count for the reading of such a device, which it can repeat any number of times.
+pub const NEIGHBOR_COPIES_MAX: usize = 16;
 
 /// Returns whether a neighbor can be further away than an offer's margin in seconds.
 pub const fn reaches_far(margin: u32) -> bool {

@@ -20,7 +20,7 @@ pub use device_list::{
     COMPARED_DEVICES_MAX, DeviceLists, LIST_PAGES_MAX, PAGE_DEVICES_MAX, device_list_id, device_page_hash,
     device_pages, is_device_list, pages_cover,
 };
-pub use edge::{Edge, NEIGHBOR_SECONDS_MAX, Side, reaches_far};
+pub use edge::{Edge, NEIGHBOR_COPIES_MAX, NEIGHBOR_SECONDS_MAX, Side, reaches_far};
 pub use hold_history::{DEVICE_EXCEPTIONS_MAX, HoldHistory};
 pub use period::Period;
 pub use trie::{

@@ -11,7 +11,7 @@
 //! showing the messages in between.
 use crate::NeighborSearch;
 use alloy_primitives::{B256, keccak256};
-use pervade_contracts::private::{Edge, Side};
+use pervade_contracts::private::{Edge, NEIGHBOR_COPIES_MAX, Side};
 use pervade_evm_ext::private::PrivateState;
 use pervade_private_store::{ENCODED_BYTES_MAX, Error, Position, Store, StoredMessage};
 use pervade_readings::series::{Sample, SourceFilter};
@@ -120,7 +120,7 @@ pub struct NeighborAnswers {
 #[derive(Clone, Default)]
 struct Nearest {
     second: Option<u64>,
-    /// The messages that have a reading in that second.
+    /// The first [`NEIGHBOR_COPIES_MAX`] messages that have a reading in that second.
     messages: BTreeSet<Position>,
 }
 
@@ -159,15 +159,19 @@ impl NeighborSearch<'_> {
         for position in counters.iter().flatten().flat_map(|it| &it.messages) {
             shown.entry(position.batch).or_default().insert(*position);
         }
+
+        // The batches of one neighbor are sent together, or a response could lack a part of each.
         let mut batches = BTreeMap::new();
         let mut bytes = 0;
-        for (batch, messages) in shown.into_iter().take(ANSWER_BATCHES_MAX) {
-            let encoded = self.store.export_messages(self.stream, batch, &messages)?;
-            let Some(encoded) = encoded.filter(|it| bytes + it.len() <= ENCODED_BYTES_MAX / 2) else { continue };
-            bytes += encoded.len();
-            batches.insert(batch, encoded);
-            if bytes >= ANSWER_BYTES_TARGET {
+        for nearest in counters.iter().flatten() {
+            if bytes >= ANSWER_BYTES_TARGET || batches.len() + nearest.messages.len() > ANSWER_BATCHES_MAX {
                 break;
+            }
+            for (batch, messages) in nearest.messages.iter().filter_map(|it| shown.remove_entry(&it.batch)) {
+                let encoded = self.store.export_messages(self.stream, batch, &messages)?;
+                let Some(encoded) = encoded.filter(|it| bytes + it.len() <= ENCODED_BYTES_MAX / 2) else { continue };
+                bytes += encoded.len();
+                batches.insert(batch, encoded);
             }
         }
 
@@ -285,6 +289,9 @@ impl NeighborSearch<'_> {
                 nearest.messages.clear();
             }
             nearest.messages.insert(stored.position);
+            if nearest.messages.len() > NEIGHBOR_COPIES_MAX {
+                nearest.messages.pop_last();
+            }
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
     ISemantics::{self, ValueKind},
-    private::{Edge, Side},
+    private::{Edge, NEIGHBOR_COPIES_MAX, Side},
 };
 use pervade_private_access::{ANSWER_BATCHES_MAX, NeighborAnswer, NeighborAnswers, NeighborQuestion, PrivateStreams};
 use pervade_private_store::{DeviceMessage, Message, encode_messages};
@@ -169,6 +169,23 @@ fn a_late_reading_is_the_neighbor_only_for_the_bills_that_count_its_batch() {
     let second = |last_batch| home.response(&home.owner, READER, last_batch, after).answers[0].second;
     // The first six batches end with hour 42.
     assert_eq!([6, BATCHES, BATCHES + 1].map(second), [None, Some(START + 43 * HOUR), Some(START + 42 * HOUR)]);
+}
+
+#[test]
+fn a_tenant_gets_an_answer_however_often_the_meter_repeats_its_neighbor() {
+    let home = Home::new();
+    let network = &home.network;
+    let copies = ANSWER_BATCHES_MAX as u64;
+    for _ in 0..copies {
+        network.ages.set(vec![network.time.get() - NEIGHBORS[1]]);
+        network.commit(&home.owner, &[("a", 43)]);
+    }
+
+    let tenant = network.node(READER, 0);
+    home.ask(&tenant, BATCHES + copies, &[&home.owner]);
+    assert_eq!(home.answered(&tenant, NEIGHBORS), [BATCHES + copies; 2]);
+    let held = tenant.values(network.tag("a"));
+    assert_eq!(held.into_iter().filter(|value| *value == 43).count(), NEIGHBOR_COPIES_MAX);
 }
 
 #[test]

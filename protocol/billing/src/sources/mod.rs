@@ -271,11 +271,11 @@ impl DeviceMessages {
     pub(crate) fn messages_for(&self, source: &Source, reach: &Reach) -> Vec<Cow<'_, Message>> {
         let all = self.channels.get(&Channel::of(source)).map_or(&[][..], Vec::as_slice);
         let mut messages = Vec::with_capacity(all.len());
-        let shared_ms = reach.shared_ms();
+        let mut counts = reach.selector();
         for message in all {
             let mapping = message.provenance.mapping;
             let continues = self.continuations.contains(&(mapping, source.mappingId));
-            if reach.has(message, &shared_ms, continues || mapping == source.mappingId) {
+            if counts(message, continues || mapping == source.mappingId) {
                 let mut message = Cow::Borrowed(message);
                 if continues {
                     message.to_mut().provenance.mapping = source.mappingId;

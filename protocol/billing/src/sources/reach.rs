@@ -4,7 +4,7 @@ use crate::Period;
 use alloy_primitives::B256;
 use pervade_contracts::{
     agreements::{Offer, Source},
-    private::{Edge, ListedDevice, Side, reaches_far},
+    private::{Edge, ListedDevice, NEIGHBOR_COPIES_MAX, Side, reaches_far},
 };
 use pervade_readings::series::{Message, Sample, SourceFilter, Window};
 use std::{collections::BTreeMap, ops::RangeInclusive};
@@ -138,18 +138,32 @@ impl Reach {
         start..=end
     }
 
-    /// Returns whether a message counts, given whether it has the source's mapping. The node may have collected others for
-    /// another item, and the owner has messages between an edge and its neighbor that no other party gets.
-    pub(crate) fn has(&self, message: &Message, shared_ms: &RangeInclusive<u64>, has_mapping: bool) -> bool {
-        let is_neighbor = |sample: &Sample| {
-            let mut ends = self.far_ends.iter().flatten().filter(|end| end.neighbor == Some(sample.time_ms / 1_000));
-            has_mapping
-                && self.span_ms.contains(&sample.time_ms)
-                && ends.any(|end| end.at.filter.is_some_and(|filter| filter.can_use(sample, message.uses_arrival)))
-        };
-        match message.samples.as_slice() {
-            [] => shared_ms.contains(&message.time_ms),
-            samples => samples.iter().any(|sample| shared_ms.contains(&sample.time_ms) || is_neighbor(sample)),
+    /// Returns a test of whether a message counts, given whether it has the source's mapping. The messages must come in
+    /// the order of their commitment.
+    ///
+    /// The node may have collected others for another item, and the owner has messages between an edge and its neighbor
+    /// that no other party gets.
+    pub(crate) fn selector(&self) -> impl FnMut(&Message, bool) -> bool {
+        let shared_ms = self.shared_ms();
+        let mut copies = [0_usize; 2];
+        move |message: &Message, has_mapping: bool| {
+            let mut is_neighbor = false;
+            for (end, count) in self.far_ends.iter().flatten().zip(&mut copies) {
+                let is_nearest = |sample: &Sample| {
+                    end.neighbor == Some(sample.time_ms / 1_000)
+                        && self.span_ms.contains(&sample.time_ms)
+                        && end.at.filter.is_some_and(|filter| filter.can_use(sample, message.uses_arrival))
+                };
+                if has_mapping && *count < NEIGHBOR_COPIES_MAX && message.samples.iter().any(is_nearest) {
+                    *count = count.saturating_add(1);
+                    is_neighbor = true;
+                }
+            }
+
+            match message.samples.as_slice() {
+                [] => shared_ms.contains(&message.time_ms),
+                samples => is_neighbor || samples.iter().any(|sample| shared_ms.contains(&sample.time_ms)),
+            }
         }
     }
 }

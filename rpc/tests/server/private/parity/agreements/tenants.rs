@@ -7,7 +7,8 @@ use pervade_agreements::{Agreements, Viewer, draft_offer, restore_table, review_
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::{
     IGovernance,
-    agreements::{Offer, THINGS_MAX},
+    agreements::{Item, Offer, SharedStream, THINGS_MAX},
+    private::NEIGHBOR_COPIES_MAX,
 };
 use pervade_private_access::{NeighborSearch, SAMPLED_MESSAGES};
 use pervade_rpc_types::{AgreementReview, FindingSeverity};
@@ -279,22 +280,44 @@ fn answer_questions(fixture: &Fixture) {
     }
 }
 
-/// Returns a member's node and an agreement from hour 4 to hour 6. The meter reports the number of the hour in the hours
-/// 1, 2, 5, 8 and 9, and nothing usable in the hours 3 and 7.
-async fn with_a_noisy_meter(member: u32) -> (Market, u64) {
+/// Checks that a reader cannot bill a period at first, and returns the evaluation once those questions are answered.
+fn evaluate_after_one_round(market: &Market, id: u64) -> Evaluation {
+    let unanswered = market.evaluate(id, Default::default());
+    assert!(matches!(unanswered, Err(AgreementError::NoBatches { .. })), "{unanswered:?}");
+    answer_questions(&market.fixture);
+    market.evaluate(id, Default::default()).unwrap()
+}
+
+/// Returns a member's node and an agreement from hour 4 to hour 6. It shares each further device half an hour later.
+async fn with_a_tenancy(member: u32, devices: &[u32], change_item: fn(&mut Item)) -> (Homes, u64) {
     let mut market = Market::new(member, FUTURE).await;
     let [mapping, other_mapping] = define_counter(&market.fixture, "urn:energy").await;
     market.fixture.mapping = mapping;
-    market.change_item = |item| item.sources[0].property = keccak256("urn:energy");
-    let tag = market.fixture.tag(1);
-    let change = |offer: &mut pervade_contracts::agreements::Offer| {
-        offer.streams[0].device = tag;
+    market.change_item = change_item;
+    let stream = market.fixture.stream;
+    let shares = devices.iter().zip(0_u64..).map(|(device, index)| SharedStream {
+        stream,
+        device: market.fixture.tag(*device),
+        from: FUTURE + 4 * HOUR + index * HOUR / 2,
+        until: 0,
+    });
+    let change = |offer: &mut Offer| {
+        offer.streams = shares.collect();
         offer.timing.boundaries = vec![FUTURE + 4 * HOUR, FUTURE + 6 * HOUR];
         offer.timing.marginSeconds = 86_400;
     };
-    let id = market.agree(PRIVATE, &[1], change).await;
+    let id = market.agree(PRIVATE, devices, change).await;
+    (Homes { market, path: PRIVATE, mapping, other_mapping, strays: Some(Strays::Unusable) }, id)
+}
 
-    let mut homes = Homes { market, path: PRIVATE, mapping, other_mapping, strays: Some(Strays::Unusable) };
+fn read_energy(item: &mut Item) {
+    item.sources[0].property = keccak256("urn:energy");
+}
+
+/// Returns a tenancy whose first meter reports the number of the hour in the hours 1, 2, 5, 8 and 9, and nothing usable in
+/// the hours 3 and 7.
+async fn with_a_noisy_meter(member: u32, devices: &[u32]) -> (Market, u64) {
+    let (mut homes, id) = with_a_tenancy(member, devices, read_energy).await;
     homes.market.wait_until(2 * 60);
     homes.report([(1, 1, 1), (1, 2, 2)]).await;
     homes.send_strays(3).await;
@@ -308,20 +331,33 @@ async fn with_a_noisy_meter(member: u32) -> (Market, u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_customer_computes_the_owners_bill_without_the_messages_before_its_neighbors() {
-    let (owner, id) = with_a_noisy_meter(OWNER).await;
+    let (owner, id) = with_a_noisy_meter(OWNER, &[1]).await;
     let expected = owner.evaluate(id, Default::default()).unwrap().statement.bills;
 
-    let (customer, id) = with_a_noisy_meter(READER).await;
-    let unanswered = customer.evaluate(id, Default::default());
-    assert!(matches!(unanswered, Err(AgreementError::NoBatches { .. })), "{unanswered:?}");
-    answer_questions(&customer.fixture);
-    assert_eq!(customer.evaluate(id, Default::default()).unwrap().statement.bills, expected);
+    let (customer, id) = with_a_noisy_meter(READER, &[1]).await;
+    assert_eq!(evaluate_after_one_round(&customer, id).statement.bills, expected);
 
     let fixture = &customer.fixture;
     let query = pervade_private_store::DeviceQuery::new(fixture.tag(1));
     let held = fixture.service.store.device_messages(fixture.stream, &query).unwrap().messages;
     let hours = Vec::from_iter(held.iter().map(|it| (it.span.first_ms / 1_000 - FUTURE) / HOUR));
     assert_eq!(hours, [2, 5, 8]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn both_parties_count_the_same_messages_of_a_neighbor_that_is_repeated() {
+    let with_copies = async |member: u32| {
+        let (mut homes, id) = with_a_tenancy(member, &[1], read_energy).await;
+        homes.market.wait_until(9 * 60);
+        // The values differ, so that each of these messages changes the bill's input.
+        homes.report((0..2 * NEIGHBOR_COPIES_MAX as u64).map(|value| (1, 2, value))).await;
+        homes.report([(1, 5, 50), (1, 8, 80)]).await;
+        (homes.market, id)
+    };
+    let (owner, id) = Box::pin(with_copies(OWNER)).await;
+    let expected = owner.evaluate(id, Default::default()).unwrap().statement.bills;
+    let (customer, id) = Box::pin(with_copies(READER)).await;
+    assert_eq!(evaluate_after_one_round(&customer, id).statement.bills, expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
