@@ -288,7 +288,9 @@ impl Agreements {
         let period = agreement.state.decided;
         let deadline = Deadline(options.deadline);
         let lookup = if options.is_preview { Lookup::Indexed } else { Lookup::Verified };
-        let evaluator = Evaluator { deadline, lookup, ..Evaluator::of(self, agreement, period, &annex, &terms)? };
+        let keeps_evidence = options.allows_missing;
+        let evaluator =
+            Evaluator { deadline, lookup, keeps_evidence, ..Evaluator::of(self, agreement, period, &annex, &terms)? };
         let block = agreement.readings_block(period)?.min(options.block.unwrap_or(u64::MAX));
         let mut times = agreement.period(period);
         times.is_last |= agreement.time < times.end;

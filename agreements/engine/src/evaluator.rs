@@ -41,6 +41,9 @@ pub(crate) struct Evaluator<'a> {
     pub(crate) omitted: &'a [BatchRun],
     /// Whether to bill without the private batches that the store lacks.
     pub(crate) allows_missing: bool,
+    /// Whether a private batch with a stored message counts without the owner's word that it has no nearer neighbor. An
+    /// owner could otherwise make an arbiter leave out the customer's evidence, by not answering.
+    pub(crate) keeps_evidence: bool,
     /// Whether the offer is that of an agreement, whose holds limit what its bills can read.
     pub(crate) is_agreed: bool,
     /// The corrections of readings to apply, oldest first. Only the draft of an amendment has any.
@@ -112,6 +115,7 @@ impl<'a> Evaluator<'a> {
             timeline: None,
             omitted: &[],
             allows_missing: true,
+            keeps_evidence: false,
             is_agreed: false,
             corrections: &[],
             deadline: Deadline::of_call(engine),

@@ -275,7 +275,8 @@ impl<'a> StreamScan<'a> {
     /// Between a far end's edge and its neighbor, the owner's answer accounts for a batch. Without one, this asks for it.
     fn missing(&self, record: &PrivateStream, devices: &Devices) -> Result<Vec<u64>> {
         let tags = &BTreeSet::from_iter(devices.keys().copied());
-        let needs = Vec::from_iter(devices.iter().map(|(tag, device)| self.need(*tag, device)));
+        let times = Vec::from_iter(devices.iter().map(|(tag, device)| (*tag, seconds(&device.shared_ms))));
+        let gaps = Vec::from_iter(devices.iter().flat_map(|(tag, device)| self.gaps(*tag, device)));
         let mut questions = BTreeSet::new();
         let mut state = latest_state(&self.evaluator.engine.stores);
         let mut missing = Vec::new();
@@ -284,26 +285,17 @@ impl<'a> StreamScan<'a> {
         // The exceptions are read only once a batch lacks something, which is rare.
         let mut holds = None;
         let mut with_exceptions = BTreeMap::new();
-        let whole_access = needs.iter().fold(Access::default(), |all, it| all.with(it.tag, it.all.start, it.all.end));
-        let shared_access =
-            needs.iter().fold(Access::default(), |all, it| all.with(it.tag, it.shared.start, it.shared.end));
+        let access = times.iter().fold(Access::default(), |all, (tag, time)| all.with(*tag, time.start, time.end));
         let unchecked = |first| self.store.first_unchecked(self.stream, first..=self.batches.end - 1, tags);
         let batches = std::iter::successors(unchecked(self.batches.start), |batch| unchecked(batch + 1));
         for batch in batches.filter(|batch| self.counts(*batch)) {
             self.evaluator.deadline.check()?;
             let header = state.batch(self.stream, batch)?.ok_or_else(unknown_batch)?;
-            let mut whole = BTreeSet::new();
-            let mut shared = BTreeSet::new();
-            for need in needs.iter().filter(|it| header.overlaps(it.all.start, it.all.end)) {
-                if need.open_questions(&header).next().is_some() {
-                    whole.insert(need.tag);
-                } else if header.overlaps(need.shared.start, need.shared.end) {
-                    shared.insert(need.tag);
-                }
-            }
+            let overlapping = times.iter().filter(|(_, time)| header.overlaps(time.start, time.end));
+            let mut lacking = self.lacking(batch, overlapping.map(|(tag, _)| *tag).collect(), &access)?;
+            let open_gaps = Vec::from_iter(gaps.iter().filter(|gap| gap.is_open_in(&header)));
+            lacking.append(&mut self.lacking_in_gaps(batch, &open_gaps)?);
 
-            let mut lacking = self.lacking(batch, whole, &whole_access)?;
-            lacking.append(&mut self.lacking(batch, shared, &shared_access)?);
             if !lacking.is_empty() {
                 let known = match holds.take() {
                     Some(known) => known,
@@ -318,9 +310,7 @@ impl<'a> StreamScan<'a> {
                 let erasure = Erasure::of(&Commitment::from(&header), applying);
                 lacking.retain(|tag| !erasure.covers_batch(Some(*tag)));
                 missing.extend((!lacking.is_empty()).then_some(batch));
-                for need in needs.iter().filter(|it| lacking.contains(&it.tag)) {
-                    questions.extend(need.open_questions(&header));
-                }
+                questions.extend(open_gaps.iter().filter(|gap| lacking.contains(&gap.tag)).map(|gap| gap.question));
             }
             if missing.len() == MISSING_BATCHES_MAX {
                 break;
@@ -330,16 +320,30 @@ impl<'a> StreamScan<'a> {
         Ok(missing)
     }
 
-    fn need(&self, tag: B256, device: &DeviceMessages) -> Need {
+    fn gaps(&self, tag: B256, device: &DeviceMessages) -> Vec<Gap> {
+        let needed = seconds(&device.span_ms);
         let mut gaps = Vec::new();
         for end in &device.far_ends {
-            gaps.extend(question_of(&end.at).map(|question| Gap {
+            let Some(question) = question_of(&end.at) else { continue };
+            let (first, last) = question.edge.seconds(end.neighbor).into_inner();
+            gaps.push(Gap {
+                tag,
                 question,
-                seconds: question.edge.seconds(end.neighbor),
+                seconds: first.max(needed.start)..last.saturating_add(1).min(needed.end),
                 answered_through: question.answered_through(self.store, self.stream, end.neighbor),
-            }));
+            });
         }
-        Need { tag, all: seconds(&device.span_ms), shared: seconds(&device.shared_ms), gaps }
+        gaps
+    }
+
+    /// Returns the devices of which the store can lack messages of a batch in some gaps.
+    fn lacking_in_gaps(&self, batch: u64, gaps: &[&Gap]) -> Result<BTreeSet<B256>> {
+        let access = gaps.iter().fold(Access::default(), |all, it| all.with(it.tag, it.seconds.start, it.seconds.end));
+        let lacking = self.lacking(batch, gaps.iter().map(|it| it.tag).collect(), &access)?;
+        let is_kept = self.evaluator.keeps_evidence
+            && !lacking.is_empty()
+            && self.store.batch(self.stream, batch)?.is_some_and(|messages| !messages.is_empty());
+        Ok(if is_kept { BTreeSet::new() } else { lacking })
     }
 
     /// Returns those of some devices of which the store can lack messages in a batch that `access` allows.
@@ -414,30 +418,19 @@ impl<'a> StreamScan<'a> {
     }
 }
 
-/// The Unix seconds for which a store must account for one device.
-struct Need {
-    tag: B256,
-    all: Range<u64>,
-    /// The part of `all` that is left without the gaps.
-    shared: Range<u64>,
-    gaps: Vec<Gap>,
-}
-
 /// The time from an edge that reaches far to the neighbor of one source.
 struct Gap {
+    tag: B256,
     question: NeighborQuestion,
-    seconds: RangeInclusive<u64>,
+    seconds: Range<u64>,
     /// The last batch in which, by the owner's word, the gap has no reading for the source.
     answered_through: u64,
 }
 
-impl Need {
-    /// Returns the questions of the gaps that a batch overlaps, and whose answers do not hold for it.
-    fn open_questions(&self, batch: &BatchHeader) -> impl Iterator<Item = NeighborQuestion> {
-        let open = self.gaps.iter().filter(move |gap| {
-            gap.answered_through < batch.number && batch.overlaps(*gap.seconds.start(), *gap.seconds.end() + 1)
-        });
-        open.map(|gap| gap.question)
+impl Gap {
+    /// Returns whether a batch overlaps the gap, and no answer holds for it.
+    const fn is_open_in(&self, batch: &BatchHeader) -> bool {
+        self.answered_through < batch.number && batch.overlaps(self.seconds.start, self.seconds.end)
     }
 }
 

@@ -4,6 +4,7 @@ use super::{
     *,
 };
 use pervade_agreements::{Agreements, Viewer, draft_offer, restore_table, review_offer, save_table, update_table};
+use pervade_billing::basis::{Basis, is_omitted};
 use pervade_chainspec::params::GOVERNANCE_ADDRESS;
 use pervade_contracts::{
     IGovernance,
@@ -358,6 +359,50 @@ async fn both_parties_count_the_same_messages_of_a_neighbor_that_is_repeated() {
     let expected = owner.evaluate(id, Default::default()).unwrap().statement.bills;
     let (customer, id) = Box::pin(with_copies(READER)).await;
     assert_eq!(evaluate_after_one_round(&customer, id).statement.bills, expected);
+}
+
+/// Returns a reader's tenancy, whose meter has sent one batch. That has the number of the hour in the hours 2, 5 and 6, and
+/// messages without a value in the hours 3 and 4.
+async fn with_a_backlog(change_item: fn(&mut Item)) -> (Homes, u64) {
+    let (mut homes, id) = with_a_tenancy(READER, &[1], change_item).await;
+    homes.market.wait_until(7 * 60);
+    let messages = [(2_u64, Some(2_u64)), (3, None), (4, None), (5, Some(5)), (6, Some(6))].map(|(hour, value)| {
+        let time_ms = (FUTURE + hour * HOUR) * 1_000;
+        let payload = json!({"at": time_ms, "value": value}).to_string().into_bytes().into();
+        let message = Message { time_ms, mapping: homes.mapping, payload, ..Message::default() };
+        DeviceMessage { device_id: device_id(1), message }
+    });
+    homes.market.fixture.commit_messages(messages.into(), MessageDates::date).await;
+    (homes, id)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_arbiter_keeps_the_readings_that_it_has_if_the_owner_does_not_answer() {
+    let (mut homes, id) = with_a_backlog(read_energy).await;
+    homes.report([(1, 3, 3)]).await;
+    let market = &homes.market;
+    let unanswered = market.evaluate(id, Default::default());
+    assert!(
+        matches!(&unanswered, Err(AgreementError::NoBatches { batches, .. }) if *batches == [1, 2]),
+        "{unanswered:?}"
+    );
+
+    // The node has nothing of the second batch, and the readings of the hours 5 and 6 from the first.
+    let ruling = market.evaluate(id, EvaluationOptions { allows_missing: true, ..Default::default() }).unwrap();
+    let omitted = Basis::from_bytes(&ruling.basis).unwrap().omitted;
+    assert_eq!([1, 2].map(|batch| is_omitted(&omitted, market.fixture.stream, batch)), [false, true]);
+    assert_eq!(ruling.statement.amounts[0].due, 5 + 6);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_source_that_is_no_counter_needs_none_of_the_messages_before_the_counters_neighbor() {
+    // The second source keeps the property `urn:t`. Its zone ends in hour 4, and no node answers a question about it.
+    let read_both: fn(&mut Item) = |item| {
+        item.sources.push(item.sources[0].clone());
+        read_energy(item);
+    };
+    let (homes, id) = with_a_backlog(read_both).await;
+    assert_eq!(evaluate_after_one_round(&homes.market, id).statement.amounts[0].due, 5 + 6);
 }
 
 #[tokio::test(flavor = "multi_thread")]
