@@ -4,7 +4,7 @@ use crate::{
     continuations::Continuations,
     corrected::AppliedCorrection,
     device_lists,
-    error::{Deadline, Result, invalid},
+    error::{AgreementError, Deadline, Result, invalid},
     logs::Lookup,
     parallel::in_parallel,
     private, public,
@@ -15,7 +15,10 @@ use pervade_billing::{
     basis::{Basis, BatchRun},
     sources::{Budget, Channel, DeviceEdge, ListedDevices, Neighbors, PASS_VALUES_MAX, Rejections, Streams, device_of},
 };
-use pervade_contracts::agreements::{Annex, Item, Offer, Source, item_hash};
+use pervade_contracts::{
+    agreements::{Annex, Item, Offer, Source, item_hash},
+    private::reaches_far,
+};
 use pervade_history::HistoryError;
 use pervade_readings::series::Series;
 use pervade_terms::Delivery;
@@ -165,7 +168,12 @@ impl<'a> Evaluator<'a> {
         }
         while kept.len() < order.len() {
             let part = &order[kept.len()..order.len().min(kept.len() + width)];
-            let pass = self.collect(period, part)?;
+            let pass = self.collect(period, part);
+            if matches!(pass, Err(AgreementError::NoBatches { .. })) {
+                // The caller needs the first error. Its next attempt reports any other that lasts.
+                let _ = self.ask_ahead(period, &order[kept.len()..]);
+            }
+            let pass = pass?;
             width = match &pass {
                 // The next items probably have as many values. An eighth of the room is left in case they have more.
                 Some(pass) => (part.len() * (PASS_VALUES_MAX / 8 * 7)).div_ceil(pass.values.max(1)),
@@ -219,8 +227,25 @@ impl<'a> Evaluator<'a> {
         Ok(found)
     }
 
-    /// Reads the messages of some items with their carries, or returns `None` if they are too many.
-    fn collect(&self, period: Period, items: &[(usize, &Carry)]) -> Result<Option<Pass>> {
+    /// Has the peers asked for the private neighbors of all the items that are left. Each attempt would otherwise get one
+    /// pass further, and bill all earlier ones again.
+    fn ask_ahead(&self, period: Period, items: &[(usize, &Carry)]) -> Result<()> {
+        // An arbiter that has stopped waiting needs no more answers.
+        if self.keeps_evidence || !reaches_far(self.offer.timing.marginSeconds) {
+            return Ok(());
+        }
+        for part in items.chunks(FIRST_PASS_ITEMS) {
+            for (share, devices) in self.plan(period, part)?.streams {
+                if let Some(share) = share {
+                    private::ask_for_gaps(self, share.stream, &devices)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a pass with the devices and times that some items need, but without messages.
+    fn plan(&self, period: Period, items: &[(usize, &Carry)]) -> Result<Pass> {
         let mut pass = Pass::default();
         if self.is_agreed {
             pass.listed = self.listed(items.iter().filter_map(|(index, _)| self.annex.items.get(*index)))?;
@@ -236,7 +261,12 @@ impl<'a> Evaluator<'a> {
         for &(index, carry) in items {
             self.prepare(self.item_at(index)?, period, carry.clone(), &pass).request(&mut streams, self.terms.rules());
         }
-        pass.streams = streams;
+        Ok(Pass { streams, ..pass })
+    }
+
+    /// Reads the messages of some items with their carries, or returns `None` if they are too many.
+    fn collect(&self, period: Period, items: &[(usize, &Carry)]) -> Result<Option<Pass>> {
+        let mut pass = self.plan(period, items)?;
         let budget = Budget::default();
         let mut continuations = Continuations::new(self.engine);
         for (share, devices) in &mut pass.streams {

@@ -209,6 +209,17 @@ pub(crate) fn collect(
     Ok(batches.len())
 }
 
+/// Asks the questions that [`collect`] would, without reading any message.
+pub(crate) fn ask_for_gaps(evaluator: &Evaluator<'_>, stream: B256, devices: &Devices) -> Result<()> {
+    if devices.values().any(|device| !device.far_ends.is_empty())
+        && let Some((store, record)) = open(evaluator, stream)?
+    {
+        let from_time = seconds(&span_of(devices)).start;
+        StreamScan::new(evaluator, store, stream, &record, from_time)?.missing(&record, devices)?;
+    }
+    Ok(())
+}
+
 /// Implements [`Agreements::visit_values`].
 pub(crate) fn visit_values(
     engine: &Agreements,

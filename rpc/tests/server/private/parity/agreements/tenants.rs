@@ -406,6 +406,13 @@ async fn a_source_that_is_no_counter_needs_none_of_the_messages_before_the_count
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn one_attempt_asks_for_the_neighbors_of_all_items() {
+    // The two meters are shared from different times, so they are read one after the other. The second is silent.
+    let (customer, id) = with_a_noisy_meter(READER, &[1, 2]).await;
+    assert_eq!(evaluate_after_one_round(&customer, id).statement.amounts[0].due, 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn long_a_move_after_96_silent_days_needs_a_margin_with_which_the_bills_add_up() {
     for path in [PUBLIC, PRIVATE] {
         let mut homes = Homes::new(path, |_| ()).await;
