@@ -4,7 +4,7 @@ use super::{
     part::MAGIC,
     segment::Segment,
     staging,
-    stream::{DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
+    stream::{ANSWERS_FILE, DEVICES_FILE, STAGED_DIRECTORY, TOMBSTONES_FILE},
     tombstones::Tombstones,
 };
 use crate::{Error, Header, error::At, ranges::Ranges};
@@ -118,6 +118,7 @@ impl Inventory {
 
         // The table needs a frame for each device that the segments refer to.
         self.problems.extend(check_growing_file(&stream.join(DEVICES_FILE), devices_used).err());
+        self.problems.extend(check_growing_file(&stream.join(ANSWERS_FILE), 0).err());
         let path = stream.join(TOMBSTONES_FILE);
         match check_growing_file(&path, 0).and_then(|()| Tombstones::read(path)) {
             Ok((tombstones, _)) => _ = self.tombstones.insert(id, tombstones.recorded()),

@@ -338,11 +338,12 @@ fn check_names_any_corrupt_file_and_accepts_a_torn_end() {
     }
     store.apply_tombstone(stream, 0, &tombstone(Some(tag(1)), 3)).unwrap();
     store.stage(&fleet(), GATEWAY, 7, vec![message(0, NOON_MS, "a")], date).unwrap();
+    store.add_answers(stream, &[(B256::repeat_byte(1), 5), (B256::repeat_byte(2), 6)]).unwrap();
     let files = Vec::from_iter(files_in(directory.path()).into_iter().filter(|path| !path.ends_with("LOCK")));
-    assert_eq!(files.len(), 8, "{files:?}");
+    assert_eq!(files.len(), 9, "{files:?}");
     for path in files {
         let intact = fs::read(&path).unwrap();
-        let is_growing = path.ends_with("0000000001.segment") || path.ends_with("tombstones");
+        let is_growing = ["0000000001.segment", "tombstones", "answers"].iter().any(|name| path.ends_with(name));
         // The last write of a growing file is in its second half.
         for offset in 0..if is_growing { intact.len() / 2 } else { intact.len() } {
             let mut bytes = intact.clone();
