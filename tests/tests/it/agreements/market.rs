@@ -28,6 +28,8 @@ pub enum Visibility {
     Private,
     /// Public, and attested only by its owner's gateway.
     Unsigned,
+    /// Private, and attested only by its owner's gateway.
+    PrivateUnsigned,
 }
 
 pub struct Market {
@@ -89,8 +91,10 @@ impl Market {
         let id = format!("urn:example:{topic}");
         let port = self.broker.port;
         let mut add = format!("thing add {id} --mqtt mqtt://127.0.0.1:{port}/{topic} --mapping station.mapping.json");
-        if visibility == Visibility::Private {
-            add += &format!(" --private --device-key secp256k1:{}", public_key(&key));
+        match visibility {
+            Visibility::Private => add += &format!(" --private --device-key secp256k1:{}", public_key(&key)),
+            Visibility::PrivateUnsigned => add += " --private",
+            Visibility::Public | Visibility::Unsigned => {}
         }
         let output = owner.run(&add).await?;
         let thing = printed_id(&output, "thing")?;
@@ -156,7 +160,8 @@ impl Device<'_> {
             "terms": terms, "currency": "EUR", "start": self.time(0), "period": "4h", "referee": auditor,
             "sources": sources, "parameters": parameters, "confidential": false,
         });
-        with(file, json!({ "arbiter": (self.visibility == Visibility::Private).then_some(auditor) }))
+        let is_private = matches!(self.visibility, Visibility::Private | Visibility::PrivateUnsigned);
+        with(file, json!({ "arbiter": is_private.then_some(auditor) }))
     }
 
     /// Returns the bodies of the messages.
@@ -184,7 +189,8 @@ impl Device<'_> {
                 "sequence": row.sequence, "observedAtMs": message.observedAtMs, "mappingId": self.mapping,
                 "payload": message.payload, "signature": Bytes::from(self.key.sign_hash_sync(&signed)?.as_bytes()),
             });
-            bodies.push(if self.visibility == Visibility::Unsigned { payload } else { envelope });
+            let is_signed = matches!(self.visibility, Visibility::Public | Visibility::Private);
+            bodies.push(if is_signed { envelope } else { payload });
         }
         Ok(bodies)
     }

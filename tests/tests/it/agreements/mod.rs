@@ -10,6 +10,7 @@ mod fair_pay;
 mod handover;
 mod life_cycle;
 mod market;
+mod neighbors;
 mod operations;
 mod pending;
 mod standing;
@@ -33,6 +34,7 @@ async fn long_four_validators_settle_every_template_and_keep_prices_confidential
             steps.run("a neutral source fails", life_cycle::neutral_source(market)),
             steps.run("a key changes", life_cycle::new_key(market)),
             steps.run("a meter is exchanged", life_cycle::new_meter(market)),
+            steps.run("status messages hide a meter's nearest counters", Box::pin(neighbors::run(market))),
             steps.run("the referee replaces an absent arbiter", life_cycle::new_arbiter(market)),
         );
         steps.run("a customer catches up after a restart", Box::pin(operations::restart(market, &mut cluster))).await;
