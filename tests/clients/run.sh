@@ -75,6 +75,8 @@ client agreements.js node javascript_agreements.mjs "$http" "$ws"
 client pervade-client.py "$venv/bin/python" python_package.py "$http"
 # This test starts its own network, because a development node produces no certificates.
 [ "$1" = --url ] || client light ./light.sh "$1" "$venv/bin/python"
+# The age benchmark must know every method, command and page. This check starts a node of its own.
+[ "$1" = --url ] || client age-list "$venv/bin/python" ../age/bench.py "$1" --check
 client cast ./cast.sh "$http" "$ws"
 client curl ./curl.sh "$http" "$venv/bin/python"
 wait "$c"
