@@ -24,7 +24,7 @@ fn agree_on(network: &Network, device: B256) {
 }
 
 /// Like [`agree_on`], for the time between two Unix seconds, and with a margin in seconds.
-pub(super) fn agree_for(network: &Network, device: B256, times: [u64; 2], margin: u32) {
+pub(super) fn agree_for(network: &Network, device: B256, times: [u64; 2], margin: u32) -> Offer {
     let supplier = key(OWNER).address();
     let terms = network.deploy_forwarder(OWNER);
     let offer = Offer {
@@ -76,7 +76,21 @@ pub(super) fn agree_for(network: &Network, device: B256, times: [u64; 2], margin
         deposit,
         IAgreements::acceptCall { offer: offer.clone(), periods: 1, reviewed: Default::default() }.abi_encode(),
     );
-    send(AUDITOR, U256::ZERO, IAgreements::consentCall { offer, reviewed: Default::default() }.abi_encode());
+    let consent = IAgreements::consentCall { offer: offer.clone(), reviewed: Default::default() };
+    send(AUDITOR, U256::ZERO, consent.abi_encode());
+    offer
+}
+
+/// Lets the deadlines of an offer's ended first period pass without a statement, which gives the arbiter its readings.
+pub(super) fn dispute(network: &Network, offer: &Offer) {
+    let proceed = IAgreements::proceedCall { offer: offer.clone(), period: 0 }.abi_encode();
+    for _stage in ["open", "closed", "disputed"] {
+        // A later block confirms that a deadline has passed.
+        for _ in 0..5 {
+            network.wait(1);
+        }
+        network.transact(READER, AGREEMENTS_ADDRESS, U256::ZERO, proceed.clone());
+    }
 }
 
 /// Starts the reader's node with settings that accept no owner.

@@ -1,6 +1,6 @@
 //! Tests that a party's node gets the nearest reading of a bill's counter, and none of the messages in between.
 use super::{
-    agreements::agree_for,
+    agreements::{agree_for, dispute},
     neighbors::{HOUR, MARGIN, wait_until},
     network::{AUDITOR, Network, OUTSIDER, OWNER, PROPERTY, READER, START, TestNode, node_id},
 };
@@ -10,6 +10,7 @@ use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::{
     ISemantics::{self, ValueKind},
+    agreements::Offer,
     private::{Edge, NEIGHBOR_COPIES_MAX, Side},
 };
 use pervade_private_access::{ANSWER_BATCHES_MAX, NeighborAnswer, NeighborAnswers, NeighborQuestion, PrivateStreams};
@@ -28,6 +29,7 @@ const BETWEEN: i64 = -2;
 struct Home {
     owner: TestNode,
     status_mapping: B256,
+    offer: Offer,
     network: Network,
 }
 
@@ -56,7 +58,7 @@ impl Home {
         let owner = network.owner();
         let status = define(&network, "urn:status", ValueKind::Number);
         let water = define(&network, "urn:water", ValueKind::Counter);
-        agree_for(&network, network.tag("a"), [MOVE_IN, MOVE_OUT], MARGIN);
+        let offer = agree_for(&network, network.tag("a"), [MOVE_IN, MOVE_OUT], MARGIN);
 
         // Without an age, a reading of the billed mapping has a substitute time.
         let billed = network.mapping;
@@ -86,7 +88,7 @@ impl Home {
             network.commit_submission(&owner, &submission);
             network.sync(&owner, &[]);
         }
-        Self { owner, status_mapping: status, network }
+        Self { owner, status_mapping: status, offer, network }
     }
 
     /// Returns the questions of a bill at both ends of the tenancy.
@@ -151,6 +153,11 @@ fn an_arbiter_gets_the_neighbors_from_the_customer_but_takes_only_the_owners_wor
     let [tenant, arbiter] = [READER, AUDITOR].map(|member| home.network.node(member, 0));
     home.ask(&tenant, BATCHES, &[&home.owner]);
 
+    home.ask(&arbiter, BATCHES, &[&tenant, &home.owner]);
+    assert_eq!(arbiter.values(home.network.tag("a")), [0; 0], "an arbiter gets nothing before a dispute");
+
+    dispute(&home.network, &home.offer);
+    home.network.sync(&tenant, &[]);
     home.ask(&arbiter, BATCHES, &[&tenant]);
     let held = arbiter.values(home.network.tag("a"));
     assert!(held.contains(&2) && held.contains(&43), "{held:?}");
