@@ -17,6 +17,7 @@ mod retired;
 mod rows;
 mod sketch;
 mod table;
+mod tally;
 #[cfg(test)]
 mod tests;
 mod values;

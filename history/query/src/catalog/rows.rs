@@ -4,6 +4,7 @@ use super::{
     map::Bounds,
     sketch::Sketch,
     table::{Catalog, CatalogEntry, Status},
+    tally::{Scope, Tally},
     values::Reading,
 };
 use alloy_primitives::{Address, B256};
@@ -26,6 +27,19 @@ pub(super) struct Selection {
 }
 
 impl Selection {
+    /// Returns the scope that has exactly the covered things, if there is one.
+    fn scope(&self) -> Option<Scope> {
+        if self.thing.is_some() || self.bounds.is_some() || !self.text.is_empty() {
+            return None;
+        }
+        match (self.fleet, self.owner) {
+            (None, None) => Some(Scope::All),
+            (Some(fleet), None) => Some(Scope::Fleet(fleet)),
+            (None, Some(owner)) => Some(Scope::Owner(owner)),
+            (Some(_), Some(_)) => None,
+        }
+    }
+
     /// Returns the smallest group that has all the selected things of the group `within`, if any group does.
     pub(super) fn group<'a>(&self, catalog: &'a Catalog, within: Option<Group>) -> Option<&'a BTreeSet<usize>> {
         let located = self.bounds.map(|_| Group::Located);
@@ -192,6 +206,43 @@ pub(super) struct Rows<'a> {
 }
 
 pub(super) fn rows<'a>(catalog: &'a Catalog, selection: &Selection, order: &Order, range: Range<usize>) -> Rows<'a> {
+    let tally = selection.scope().filter(|_| selection.status.is_none()).and_then(|scope| catalog.tally(scope));
+    let Some(tally) = tally else { return scan(catalog, selection, order, range) };
+    let Some(needed) = contenders(catalog, tally, selection, order, &range) else {
+        return scan(catalog, selection, order, range);
+    };
+    let counts = tally.counts(selection.recent_ms);
+    let total = if selection.only_alarmed { counts.alarmed } else { counts.things };
+    let found = Vec::from_iter(needed.into_iter().map(|entry| order.keyed(entry, selection.recent_ms)));
+    let page = sorted_range(found, range, |one, other| order.compare(one, other));
+    Rows { counts, total: total as usize, entries: page.into_iter().map(|keyed| keyed.entry).collect() }
+}
+
+/// Returns selected things that include all up to the end of a page, or `None` if only a scan can find those.
+pub(super) fn contenders<'a>(
+    catalog: &'a Catalog,
+    tally: &Tally,
+    selection: &Selection,
+    order: &Order,
+    range: &Range<usize>,
+) -> Option<Vec<&'a CatalogEntry>> {
+    let entry = |thing: &B256| catalog.get(thing);
+    let alarmed = tally.alarmed().iter().filter_map(entry);
+    Some(match order.key {
+        _ if range.is_empty() => Vec::new(),
+        _ if selection.only_alarmed => alarmed.collect(),
+        SortKey::Name if order.is_descending => tally.by_name().rev().filter_map(entry).take(range.end).collect(),
+        SortKey::Name => tally.by_name().filter_map(entry).take(range.end).collect(),
+        SortKey::Alarms => {
+            let calm = tally.by_name().filter_map(entry).filter(|it| it.open_alarms == 0);
+            alarmed.chain(calm.take(range.end)).collect()
+        }
+        _ => return None,
+    })
+}
+
+/// Implements [`rows`] by reading every thing that the selection can cover.
+pub(super) fn scan<'a>(catalog: &'a Catalog, selection: &Selection, order: &Order, range: Range<usize>) -> Rows<'a> {
     let mut counts = Counts::default();
     let mut found = Vec::new();
     for entry in selection.candidates(catalog, None).filter(|entry| selection.covers(entry)) {
@@ -207,6 +258,11 @@ pub(super) fn rows<'a>(catalog: &'a Catalog, selection: &Selection, order: &Orde
 
 /// Counts the selected instances of a fleet.
 pub(super) fn count_instances(catalog: &Catalog, selection: &Selection, fleet: B256) -> Counts {
+    let has_all = selection.scope().is_some_and(|scope| [Scope::All, Scope::Fleet(fleet)].contains(&scope));
+    if has_all && selection.status.is_none() && !selection.only_alarmed {
+        return catalog.tally(Scope::Fleet(fleet)).map(|tally| tally.counts(selection.recent_ms)).unwrap_or_default();
+    }
+
     let mut counts = Counts::default();
     // The index cannot intersect groups, and a smaller one would be read again for each fleet of a page.
     for entry in catalog.candidates(catalog.smallest([Group::InstancesOf(fleet)]), Sketch::default()) {

@@ -4,6 +4,7 @@ use super::{
     alarms::{Alarm, AlarmKey, AlarmKind, Alarms},
     index::{CatalogIndex, Group},
     sketch::Sketch,
+    tally::{Scope, Standing, Tallies, Tally},
     values::{LatestValue, LatestValues},
 };
 use alloy_primitives::{
@@ -11,7 +12,7 @@ use alloy_primitives::{
     map::{B256Map, B256Set},
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 /// The facts about a thing or fleet that come from the registry.
 #[derive(Debug, Clone, Default)]
@@ -46,7 +47,7 @@ pub(super) struct CatalogEntry {
     /// The title and the ID in lowercase.
     pub(super) search: Box<str>,
     /// The key that sorts by title and ID.
-    pub(super) order: Box<[u8]>,
+    pub(super) order: Arc<[u8]>,
     pub(super) values: LatestValues,
     pub(super) open_alarms: u32,
     /// The number of the open alarms that report silence.
@@ -63,10 +64,19 @@ impl CatalogEntry {
         self.registration = registration;
     }
 
+    pub(super) const fn standing(&self) -> Standing {
+        Standing {
+            is_offline: self.registration.is_offline || self.silences > 0,
+            is_alarmed: self.open_alarms > 0,
+            is_located: self.values.position.is_some(),
+            last_time_ms: self.values.last_time_ms,
+        }
+    }
+
     /// Returns the status, given the time from which a reading is recent.
     pub(super) const fn status(&self, recent_ms: u64) -> Status {
         match self.values.last_time_ms {
-            _ if self.registration.is_offline || self.silences > 0 => Status::Offline,
+            _ if self.standing().is_offline => Status::Offline,
             None => Status::Unseen,
             Some(time_ms) if time_ms >= recent_ms => Status::Online,
             Some(_) => Status::Stale,
@@ -75,7 +85,7 @@ impl CatalogEntry {
 }
 
 /// Returns a key under which numbers sort by value, so that `truck-9` precedes `truck-10`.
-fn natural_order(text: &str) -> Box<[u8]> {
+fn natural_order(text: &str) -> Arc<[u8]> {
     let mut key = Vec::with_capacity(text.len() + 4);
     for run in text.as_bytes().chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit()) {
         let digits = run.first().is_some_and(u8::is_ascii_digit);
@@ -97,6 +107,7 @@ pub(super) struct Catalog {
     sketches: Vec<Sketch>,
     places: B256Map<usize>,
     index: CatalogIndex,
+    tallies: Tallies,
     /// The retired things that have alarms, without their values.
     retired: B256Map<CatalogEntry>,
     things_max: usize,
@@ -115,8 +126,19 @@ impl Default for Catalog {
 
 impl Catalog {
     pub(super) fn new(things_max: usize, alarms: Alarms) -> Self {
-        let (entries, sketches, places, index, retired) = Default::default();
-        Self { entries, sketches, places, index, retired, things_max, alarms, is_loading: true, is_truncated: false }
+        let (entries, sketches, places, index, tallies, retired) = Default::default();
+        Self {
+            entries,
+            sketches,
+            places,
+            index,
+            tallies,
+            retired,
+            things_max,
+            alarms,
+            is_loading: true,
+            is_truncated: false,
+        }
     }
 
     pub(super) fn entries(&self) -> &[CatalogEntry] {
@@ -125,6 +147,11 @@ impl Catalog {
 
     pub(super) const fn index(&self) -> &CatalogIndex {
         &self.index
+    }
+
+    /// Returns the tally of a scope, unless it has no things.
+    pub(super) fn tally(&self, scope: Scope) -> Option<&Tally> {
+        self.tallies.get(scope)
     }
 
     /// Returns the places of the smallest of some groups, which include all that the groups have in common.
@@ -154,13 +181,21 @@ impl Catalog {
         self.retired.get(thing)
     }
 
-    fn get_mut(&mut self, thing: &B256) -> Option<&mut CatalogEntry> {
-        self.entries.get_mut(*self.places.get(thing)?)
+    /// Changes the values or the alarms of a thing, if it is listed.
+    fn change(&mut self, thing: &B256, change: impl FnOnce(&mut CatalogEntry)) {
+        let Some(&place) = self.places.get(thing) else { return };
+        let entry = &mut self.entries[place];
+        let (position, standing) = (entry.values.position, entry.standing());
+        change(entry);
+        self.index.relocate(place, position, entry.values.position);
+        self.tallies.update(entry, standing);
     }
 
     /// Adds a thing or fleet, or updates its registration.
     pub(super) fn put(&mut self, thing: B256, registration: Registration) {
-        if !self.places.contains_key(&thing) {
+        if let Some(&place) = self.places.get(&thing) {
+            self.tallies.remove(&self.entries[place]);
+        } else {
             if self.entries.len() >= self.things_max {
                 self.is_truncated = true;
                 return;
@@ -175,6 +210,7 @@ impl Catalog {
             self.index.remove(place, entry);
             entry.register(registration);
             self.index.insert(place, entry);
+            self.tallies.insert(entry);
             self.sketches[place] = Sketch::of_text(&entry.search);
         }
     }
@@ -198,6 +234,7 @@ impl Catalog {
         let removed = self.entries.swap_remove(place);
         self.sketches.swap_remove(place);
         self.index.remove(place, &removed);
+        self.tallies.remove(&removed);
         if let Some(moved) = self.entries.get(place) {
             self.index.remove(self.entries.len(), moved);
             self.index.insert(place, moved);
@@ -210,20 +247,12 @@ impl Catalog {
 
     /// Offers a value to a thing. Other sources are ignored.
     pub(super) fn observe(&mut self, source: &B256, value: LatestValue) {
-        self.change_values(source, |values| values.offer(value));
+        self.change(source, |entry| entry.values.offer(value));
     }
 
     /// Forgets the latest values of a thing.
     pub(super) fn clear_values(&mut self, thing: &B256) {
-        self.change_values(thing, |values| *values = LatestValues::default());
-    }
-
-    fn change_values(&mut self, thing: &B256, change: impl FnOnce(&mut LatestValues)) {
-        let Some(&place) = self.places.get(thing) else { return };
-        let values = &mut self.entries[place].values;
-        let before = values.position;
-        change(values);
-        self.index.relocate(place, before, values.position);
+        self.change(thing, |entry| entry.values = LatestValues::default());
     }
 
     /// Records an alarm of a listed or retired thing, or of a private device. An open one replaces the previous alarm
@@ -235,10 +264,14 @@ impl Catalog {
         if alarm.stream.is_none() && self.retired.contains_key(&alarm.key.thing) {
             alarm.is_open = false;
         } else if alarm.stream.is_none() {
-            let Some(entry) = self.get_mut(&alarm.key.thing) else { return };
-            entry.has_alarms = true;
-            entry.open_alarms += u32::from(alarm.is_open);
-            entry.silences += u32::from(alarm.is_open && alarm.kind == AlarmKind::Silence);
+            if !self.places.contains_key(&alarm.key.thing) {
+                return;
+            }
+            self.change(&alarm.key.thing, |entry| {
+                entry.has_alarms = true;
+                entry.open_alarms += u32::from(alarm.is_open);
+                entry.silences += u32::from(alarm.is_open && alarm.kind == AlarmKind::Silence);
+            });
         }
         self.alarms.push(alarm);
         if let Some(oldest) = self.alarms.forget_cleared() {
@@ -251,9 +284,9 @@ impl Catalog {
     /// Clears the open alarm with this key, if there is one.
     pub(super) fn clear(&mut self, key: AlarmKey) {
         let Some(&Alarm { kind, stream: None, .. }) = self.alarms.clear(key) else { return };
-        if let Some(entry) = self.get_mut(&key.thing) {
+        self.change(&key.thing, |entry| {
             entry.open_alarms = entry.open_alarms.saturating_sub(1);
             entry.silences = entry.silences.saturating_sub(u32::from(kind == AlarmKind::Silence));
-        }
+        });
     }
 }

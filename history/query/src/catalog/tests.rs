@@ -5,9 +5,10 @@ use super::{
     index::Group,
     map::{self, Bounds, CELLS_MAX, Grid, markers},
     query::{CatalogQuery, PAGE_MAX, alarm_page},
-    rows::{Counts, Order, Selection, SortKey, count_instances, rows},
+    rows::{Counts, Order, Selection, SortKey, contenders, count_instances, rows, scan},
     sketch::Sketch,
     table::{Catalog, Registration, Status},
+    tally::Scope,
     values::{Column, LatestValue, LatestValues, Reading, to_float},
 };
 use alloy_primitives::{Address, B256, Bytes, I256, U256};
@@ -159,6 +160,36 @@ proptest! {
         prop_assert_eq!(shown, positions.iter().filter(|at| view.contains(**at)).count());
         prop_assert_eq!(found.extent.is_none(), positions.is_empty());
         prop_assert!(positions.iter().all(|at| found.extent.is_some_and(|extent| extent.contains(*at))));
+    }
+
+    #[test]
+    fn tally_gives_what_a_scan_gives_after_any_changes(
+        changes in prop::collection::vec((0_usize..20, 0_u8..13, 0_u64..20_000), 0..200),
+        (of_fleet, owner, only_alarmed) in (prop::option::of(0_u8..2), prop::option::of(0_u8..2), any::<bool>()),
+        (by_alarms, is_descending, recent_ms) in (any::<bool>(), any::<bool>(), 0_u64..20_000),
+        (start, length) in (0_usize..12, 0_usize..12),
+    ) {
+        let mut catalog = trucks(Catalog::default(), 20);
+        for (thing, kind, time_ms) in changes {
+            match kind {
+                0..4 => catalog.put(name(thing), Registration { is_offline: time_ms < 2_000, ..instance(kind / 2, kind % 2) }),
+                4 => catalog.remove(&name(thing)),
+                5 => catalog.clear_values(&name(thing)),
+                6 => catalog.raise(alarm(thing, AlarmKind::Silence, 1)),
+                7 => catalog.raise(alarm(thing, AlarmKind::Threshold, 1)),
+                8 => catalog.clear(alarm(thing, AlarmKind::Silence, 1).key),
+                9 => catalog.observe(&name(thing), position(1, 1)),
+                _ => catalog.observe(&name(thing), number(1, time_ms, 1)),
+            }
+        }
+        let owner = owner.map(Address::repeat_byte);
+        let selection = Selection { fleet: of_fleet.map(fleet), owner, only_alarmed, recent_ms, ..Default::default() };
+        let order = Order { key: if by_alarms { SortKey::Alarms } else { SortKey::Name }, is_descending };
+        let range = start..start + length;
+        let pages = [rows(&catalog, &selection, &order, range.clone()), scan(&catalog, &selection, &order, range)];
+        let [found, expected] =
+            pages.map(|page| (page.counts, page.total, Vec::from_iter(page.entries.iter().map(|entry| entry.thing))));
+        prop_assert_eq!(found, expected);
     }
 
     #[test]
@@ -318,6 +349,19 @@ fn list_reads_only_the_things_of_its_fleet_or_owner() {
     assert_eq!(read(Selection { fleet: Some(fleet(0)), ..Default::default() }), 3);
     assert_eq!(read(Selection { owner: Some(Address::repeat_byte(1)), ..Default::default() }), 4);
     assert_eq!(read(Selection { fleet: Some(fleet(2)), ..Default::default() }), 0);
+}
+
+#[test]
+fn first_page_reads_only_its_things_and_the_alarmed_ones() {
+    let mut catalog = trucks(Catalog::default(), 1_000);
+    catalog.raise(alarm(700, AlarmKind::Threshold, 1));
+    let read = |key: SortKey, length: usize| {
+        let order = Order { key, is_descending: true };
+        let tally = catalog.tally(Scope::All).unwrap();
+        contenders(&catalog, tally, &Selection::default(), &order, &(0..length)).map(|found| found.len())
+    };
+    assert_eq!([read(SortKey::Name, 0), read(SortKey::Name, 50), read(SortKey::Alarms, 50)], [0, 50, 51].map(Some));
+    assert_eq!(read(SortKey::LastReading, 50), None, "this order needs a scan");
 }
 
 #[test]
