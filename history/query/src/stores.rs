@@ -1,6 +1,7 @@
 //! [`HistoryStores`]: everything that a query reads.
 use crate::{
     HistoryError,
+    catalog::PrivateStandings,
     corrections::{CorrectionCache, CoveringAgreements, Parties},
     lookup::{Followed, IdIndex, TriggerIndex},
 };
@@ -22,6 +23,7 @@ pub struct HistoryStores {
     pub(crate) readers: ReaderCache,
     pub(crate) corrections: CorrectionCache,
     pub(crate) parties: Parties,
+    pub(crate) standings: PrivateStandings,
     pub(crate) ids: Followed<IdIndex>,
     pub(crate) triggers: Followed<TriggerIndex>,
 }
@@ -43,6 +45,7 @@ impl HistoryStores {
             readers: ReaderCache::default(),
             corrections: CorrectionCache::default(),
             parties: Parties::default(),
+            standings: PrivateStandings::default(),
             ids: Followed::default(),
             triggers: Followed::default(),
         }

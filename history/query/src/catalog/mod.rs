@@ -24,6 +24,7 @@ mod values;
 
 pub use follower::CatalogHandle;
 pub use map::Bounds;
+pub(crate) use private::PrivateStandings;
 pub use query::{CatalogQuery, alarms, fleets, markers, things};
 pub use rows::SortKey;
 pub use table::Status;

@@ -459,6 +459,21 @@ impl<'a> PrivateView<'a> {
         Ok(all)
     }
 
+    /// Returns the position of each message after a batch, or `None` if one scan does not reach them all.
+    pub(crate) fn positions_after(&mut self, stream: B256, batch: u64) -> Result<Option<Vec<Position>>, HistoryError> {
+        let batches = batch + 1..=self.stream(stream)?.batches;
+        let mut positions = Vec::new();
+        if batches.is_empty() {
+            return Ok(Some(positions));
+        }
+        let scan = Scan::new(Selection { stream, ..Selection::default() }, batches, None, None);
+        let rest = scan.run(self.store(), None, &mut |stored, _| {
+            positions.push(stored.position);
+            Ok(Visit::Continue)
+        })?;
+        Ok(rest.is_none().then_some(positions))
+    }
+
     /// Decodes the message that was committed last, by a device or by any in the stream.
     pub(crate) fn explain_newest(
         &mut self,

@@ -213,6 +213,24 @@ async fn private_fleet_is_listed_only_for_the_role() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn counts_of_a_private_fleet_follow_its_batches_and_erasures() {
+    let mut fixture = Fixture::start(OWNER).await;
+    // Only a reading after the first hour is recent.
+    let counts = async |fixture: &Fixture| {
+        let now_ms = u64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
+        let query = json!([{"recentMs": hex_of(now_ms - START_MS - 3_600_000)}]);
+        let counts = fixture.node.call("pervade_getFleets", query).await["fleets"][0]["counts"].take();
+        json!([counts["things"], counts["online"], counts["stale"]])
+    };
+    fixture.commit(&[(1, 0, 1), (2, 0, 2)]).await;
+    assert_eq!(counts(&fixture).await, json!([2, 0, 2]));
+    fixture.commit(&[(2, 7_200_000, 3), (3, 0, 4)]).await;
+    assert_eq!(counts(&fixture).await, json!([3, 1, 2]));
+    fixture.erase(Some(2), DAY).await;
+    assert_eq!(counts(&fixture).await, json!([2, 0, 2]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unfinished_erasure_blocks_only_its_own_stream() {
     let mut fixture = Fixture::start(OWNER).await;
     fixture.commit(&[(1, 0, 1)]).await;
