@@ -102,6 +102,8 @@ struct ThingFilter {
     private_owner: Option<Address>,
     /// Matches the things that this account currently owns.
     owner: Option<Address>,
+    /// Matches the instances of this public fleet.
+    fleet: Option<B256>,
     /// Matches the things with exactly this ID.
     id: Option<String>,
     /// Matches the things whose ID contains this string, ignoring case.
@@ -111,11 +113,11 @@ struct ThingFilter {
 }
 
 fn things(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
-    let ThingFilter { private_stream, private_owner, owner, id, text, cursor, limit } =
+    let ThingFilter { private_stream, private_owner, owner, fleet, id, text, cursor, limit } =
         arguments.optional(0)?.unwrap_or_default();
     let cursor = cursor.map(|Number(cursor)| cursor);
     let limit = limit.map(|Number64(limit)| limit);
-    let query = ThingQuery { owner, gateway: None, id, text, cursor, limit };
+    let query = ThingQuery { owner, gateway: None, fleet, id, text, cursor, limit };
     json(&match (private_stream, private_owner) {
         (Some(stream), _) => browse::private_page(&api.history, arguments.has_private_role(), stream, &query)?,
         (None, Some(owner)) => browse::private_streams(&api.history, owner, &query)?,

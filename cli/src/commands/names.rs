@@ -100,9 +100,23 @@ pub(super) async fn customer_device(node: &Remote, name: &str) -> Option<B256> {
     own.iter().find(|it| Some(it.thing) == parse_identifier(name) || it.id.as_deref() == Some(name)).map(|it| it.thing)
 }
 
-/// Returns all public things, sorted by URI.
-pub(super) async fn registered(node: &Remote) -> Result<Vec<ThingSummary>, CliError> {
-    listed(node, json!({})).await
+/// Returns the public things of one owner or of all, sorted by URI.
+pub(super) async fn registered(node: &Remote, owner: Option<Address>) -> Result<Vec<ThingSummary>, CliError> {
+    let Some(owner) = owner else { return listed(node, json!({})).await };
+    let mut things = owned_by(node, owner).await?;
+    // The instances of a transferred fleet were registered under its previous owner.
+    let fleets: BTreeSet<B256> = things.iter().filter(|it| is_fleet(&it.id)).map(|it| it.thing).collect();
+    for fleet in fleets {
+        things.extend(instances(node, fleet).await?.into_iter().filter(|it| it.owner == owner));
+    }
+    things.sort_by(|a, b| (&a.id, a.thing).cmp(&(&b.id, b.thing)));
+    things.dedup_by_key(|it| it.thing);
+    Ok(things)
+}
+
+/// Returns the instances of a public fleet, sorted by URI.
+pub(super) async fn instances(node: &Remote, fleet: B256) -> Result<Vec<ThingSummary>, CliError> {
+    listed(node, json!({ "fleet": fleet })).await
 }
 
 /// Returns the devices of a private stream whose messages the node has, sorted by URI.

@@ -93,6 +93,28 @@ async fn follows_fleets_and_readings_and_is_rebuilt_from_the_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn list_of_a_fleet_has_each_instance_once_and_nothing_else() {
+    let node = things_node(config(), |_| {}).await;
+    let fleet = thing_name(node.signer.address(), FLEET_ID);
+    send_to_things(&node, 0, &IThings::registerFleetCall { id: FLEET_ID.into(), model: model("Truck {{N}}").into() })
+        .await;
+    for (nonce, numbers) in [(1, ["1", "2"]), (2, ["1", "3"])] {
+        let instances = numbers.map(|number| vec![number.to_owned()]).to_vec();
+        send_to_things(&node, nonce, &IThings::enrollCall { fleet, instances }).await;
+    }
+    register(&node, 3, "urn:dev:lathe").await;
+
+    let mut filter = json!({"fleet": fleet, "limit": "0x1"});
+    for number in [3, 2, 1] {
+        let page = node.call("pervade_getThings", json!([filter])).await;
+        assert_eq!(page["things"][0]["id"], format!("urn:dev:truck-{number}"));
+        filter["cursor"] = page["next"].clone();
+    }
+    assert_eq!(node.call("pervade_getThings", json!([filter])).await["things"], json!([]));
+    assert_eq!(node.call("pervade_getThings", json!([{}])).await["things"][0]["id"], "urn:dev:lathe");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn queries_refuse_a_fleet_as_source_and_a_device_as_fleet() {
     let node = things_node(config(), |_| {}).await;
     node.storage.start_observation_index(1).unwrap();

@@ -34,7 +34,7 @@ pub(super) async fn show_devices(node: &Remote, fleet: &RegisteredThing) -> Resu
         return Ok(());
     }
     show_quota(node, name).await?;
-    for device in names::registered(node).await?.iter().filter(|thing| thing.fleet == Some(name)) {
+    for device in names::instances(node, name).await? {
         print_field("device", &format!("{}  {}", device.thing, device.id));
     }
     for device in waiting(node, name).await? {

@@ -40,7 +40,7 @@ pub struct ListArgs {
 pub(super) async fn list(args: &ListArgs) -> Result<(), CliError> {
     let node = Remote::new(&args.remote.rpc);
     let is_selected = |owner| args.owner.is_none_or(|selected| owner == selected);
-    for thing in names::registered(&node).await?.iter().filter(|thing| is_selected(thing.owner)) {
+    for thing in names::registered(&node, args.owner).await? {
         println!("{}  {}  {}", thing.thing, thing.owner, printable(&thing.id));
     }
     // The request fails for a client without the role `private`, which gets only the public things.

@@ -49,6 +49,8 @@ pub struct ThingQuery {
     pub owner: Option<Address>,
     /// Matches the things and fleets that name this gateway, without their instances.
     pub gateway: Option<Address>,
+    /// Matches the instances of this fleet.
+    pub fleet: Option<B256>,
     /// Matches the things with exactly this ID.
     pub id: Option<String>,
     /// Matches the things whose ID contains this string, ignoring case.
@@ -216,7 +218,10 @@ pub fn things_of_gateway(
 
 /// Returns a page of the registered things.
 pub fn page(stores: &HistoryStores, filter: ThingQuery) -> Result<ThingPage, HistoryError> {
-    let ThingQuery { owner, gateway, id, text, cursor, limit } = filter;
+    let ThingQuery { owner, gateway, fleet, id, text, cursor, limit } = filter;
+    if fleet.is_some() && owner.is_some() {
+        return Err(HistoryError::argument(0, "fleet: it cannot be combined with owner"));
+    }
     if text.as_ref().is_some_and(|text| text.len() > Rules::LATEST.limits.thing_id_bytes_max) {
         return Err(HistoryError::argument(
             0,
@@ -228,6 +233,7 @@ pub fn page(stores: &HistoryStores, filter: ThingQuery) -> Result<ThingPage, His
         view: stores.storage().latest_view(),
         owner,
         gateway,
+        fleet,
         id,
         text: text.unwrap_or_default().to_lowercase(),
         limit: limit.map_or(THINGS_MAX, |limit| limit.clamp(1, THINGS_MAX)),
@@ -285,7 +291,7 @@ pub fn private_page(
     stream: B256,
     filter: &ThingQuery,
 ) -> Result<ThingPage, HistoryError> {
-    if filter.owner.is_some() || filter.id.is_some() || filter.text.is_some() {
+    if filter.owner.is_some() || filter.fleet.is_some() || filter.id.is_some() || filter.text.is_some() {
         return Err(HistoryError::argument(0, "privateStream: it can only be combined with cursor and limit"));
     }
     let limit = filter.limit.map_or(THINGS_MAX, |limit| limit.clamp(1, THINGS_MAX));
@@ -295,7 +301,7 @@ pub fn private_page(
 
 /// Returns a page of the private streams that an account owns. They come from the state, so every node lists them all.
 pub fn private_streams(stores: &HistoryStores, owner: Address, filter: &ThingQuery) -> Result<ThingPage, HistoryError> {
-    if filter.owner.is_some() || filter.id.is_some() || filter.text.is_some() {
+    if filter.owner.is_some() || filter.fleet.is_some() || filter.id.is_some() || filter.text.is_some() {
         return Err(HistoryError::argument(0, "privateOwner: it can only be combined with cursor and limit"));
     }
     let limit = filter.limit.map_or(THINGS_MAX, |limit| limit.clamp(1, THINGS_MAX));
@@ -332,6 +338,7 @@ struct PageBuilder<'a> {
     view: StateView,
     owner: Option<Address>,
     gateway: Option<Address>,
+    fleet: Option<B256>,
     id: Option<String>,
     text: String,
     limit: u64,
@@ -344,7 +351,11 @@ struct PageBuilder<'a> {
 impl PageBuilder<'_> {
     fn add_logged(&mut self, cursor: Option<U256>) -> Result<Option<LogPageCursor>, HistoryError> {
         let mut seen = BTreeSet::new();
-        walk(self.stores, &registrations(self.owner, None), cursor, |_, receipts, (transaction, position, _)| {
+        let any_registration = registrations(None, None);
+        let filter = self.fleet.map_or_else(|| registrations(self.owner, None), enrollments);
+        walk(self.stores, &filter, cursor, |_, receipts, (transaction, position, _)| {
+            // An instance's first enrollment directly follows its registration.
+            let position = position.saturating_sub(usize::from(self.fleet.is_some()));
             let log = receipts.get(transaction).and_then(|receipt| receipt.logs.get(position));
             let Some(id) = log.and_then(|log| log.topics().get(1)).copied() else { return Ok(true) };
             // The next log marks an instance, which saves reading the state for each device of a large fleet.
@@ -352,7 +363,9 @@ impl PageBuilder<'_> {
             let is_instance = next.is_some_and(|next| {
                 next.address == THINGS_ADDRESS && next.topics().starts_with(&[IThings::Enrolled::SIGNATURE_HASH, id])
             });
-            if (is_instance && self.gateway.is_some()) || !seen.insert(id) {
+            let is_later_enrollment =
+                self.fleet.is_some() && !(is_instance && log.is_some_and(|log| any_registration.matches(log)));
+            if is_later_enrollment || (is_instance && self.gateway.is_some()) || !seen.insert(id) {
                 return Ok(true);
             }
             // The log contains the ID, so things that do not match the search string need no state read.
@@ -421,7 +434,9 @@ impl PageBuilder<'_> {
         is_wanted: impl FnOnce(&ThingRecord) -> Result<bool, HistoryError>,
     ) -> Result<(), HistoryError> {
         let record = things::thing(self.stores.spec(), &self.view, self.view.number(), id)?;
-        let Some(record) = record.filter(|record| self.has_text(&record.id)) else {
+        let Some(record) =
+            record.filter(|record| self.has_text(&record.id) && (self.fleet.is_none() || self.fleet == record.fleet))
+        else {
             return Ok(());
         };
         let is_named = self.gateway.is_none_or(|gateway| record.fleet.is_none() && record.gateways.contains(&gateway));
@@ -455,6 +470,12 @@ fn registrations(owner: Option<Address>, things: impl IntoIterator<Item = B256>)
             vec![vec![registered, IThings::ThingTransferred::SIGNATURE_HASH], thing, vec![owner.into_word()]]
         }
     };
+    LogFilter { addresses: vec![THINGS_ADDRESS], topics }
+}
+
+/// Returns the filter for the enrollment logs of a fleet.
+fn enrollments(fleet: B256) -> LogFilter {
+    let topics = vec![vec![IThings::Enrolled::SIGNATURE_HASH], Vec::new(), vec![fleet]];
     LogFilter { addresses: vec![THINGS_ADDRESS], topics }
 }
 
