@@ -177,7 +177,16 @@ impl StateView {
     /// # Errors
     /// Returns an error if the database cannot be read.
     pub fn find_content(&self, hash: &B256) -> Result<Option<Bytes>, StorageError> {
-        match self.tip.content(hash).or_else(|| self.tip.code(hash)) {
+        if let Some(found) = self.find_blob(hash)?.or_else(|| self.tip.code(hash).cloned()) {
+            return Ok(Some(found));
+        }
+        let code = self.store.database.get(Column::Code, hash.as_slice())?;
+        Ok(code.map(|code| Bytes::copy_from_slice(&code)))
+    }
+
+    /// Returns the blob with this hash. Execution reads through this, so it must not matter whether a block is in memory.
+    fn find_blob(&self, hash: &B256) -> Result<Option<Bytes>, StorageError> {
+        match self.tip.content(hash) {
             Some(content) => Ok(Some(content.clone())),
             None => content::find(&self.store.database, hash),
         }
@@ -321,7 +330,7 @@ impl StateReader for StateView {
     }
 
     fn content(&self, hash: &B256) -> Result<Bytes, StorageError> {
-        if let Some(content) = self.find_content(hash)? {
+        if let Some(content) = self.find_blob(hash)? {
             return Ok(content);
         }
         // The block may have left the history window, and its blobs may have been pruned with it.
@@ -332,7 +341,7 @@ impl StateReader for StateView {
     }
 
     fn content_with_overrides(&self, hash: &B256) -> Result<Bytes, StorageError> {
-        self.find_content(hash)?.ok_or(StorageError::MissingContent { hash: *hash, number: self.number })
+        self.find_blob(hash)?.ok_or(StorageError::MissingContent { hash: *hash, number: self.number })
     }
 
     fn block_hash(&self, number: u64) -> Result<Option<B256>, StorageError> {

@@ -11,7 +11,7 @@ use pervade_chainspec::{
 use pervade_contracts::IContractDatabase::{
     addCall, appendManyCall, declareCall, openCall, putCall, putManyCall, removeCall,
 };
-use pervade_storage::{HistoryMode, StorageOptions};
+use pervade_storage::{HistoryMode, StateReader, StorageOptions};
 use serde_json::{Value, json};
 
 const TABLE: B256 = B256::repeat_byte(0x7a);
@@ -129,6 +129,25 @@ async fn serves_blob_while_retained_state_refers_to_it() {
     assert_eq!(node.call("pervade_getContent", json!([hash])).await, Value::Null);
     let (code, message) = node.error("pervade_getDatabase", json!([database(), TABLE, "0x0", "0x2"])).await;
     assert!(message.contains("pruned"), "{code} {message}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn serves_code_that_has_left_memory() {
+    let node = start().await;
+    // It deploys the single byte 0x01.
+    node.send(node.creation(0, "0x60015f5360015ff3", 200_000)).await;
+    assert!(node.mine().receipts[0].success());
+    for _ in 0..3 * WINDOW {
+        node.mine();
+    }
+    node.storage.sync().unwrap();
+
+    let hash = keccak256([1]);
+    assert_eq!(node.call("pervade_getContent", json!([hash])).await, json!("0x01"));
+    assert!(
+        node.storage.latest_view().content_with_overrides(&hash).is_err(),
+        "execution must not take code for a blob"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
