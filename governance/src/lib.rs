@@ -28,7 +28,7 @@ pub use chain::Chain;
 pub use change::{PERMISSIONS, describe_permissions, new_key_account};
 pub use error::GovernanceError;
 pub use prepare::{Preparation, prepare_node_removal, prepare_proposal, prepare_vote};
-pub use proposals::{find_proposal, list_proposals};
+pub use proposals::{ClosedProposals, find_proposal, list_proposals};
 pub use quorum::{Participation, QUORUM_LOST, SIGNATURE_WAIT_MAX};
 pub use summary::describe_activation;
 pub use units::{PARAMETERS, Unit, format_wei};

@@ -7,10 +7,15 @@ use crate::{
     summary::{Replaced, summarize},
     warnings,
 };
-use alloy_primitives::U256;
+use alloy_primitives::{B256, U256};
 use pervade_chainspec::params::ENACTMENT_DELAY_BLOCKS;
 use pervade_contracts::IGovernance::{self, ProposalStatus};
 use pervade_rpc_types::{GovernanceProposal, ProposalFilter, ProposalPage, ProposalStage, ProposalVoter, Sentence};
+use pervade_storage::StateReader;
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
 /// The default and the maximum number of proposals on a page.
 const PAGE_DEFAULT: usize = 20;
@@ -20,11 +25,36 @@ const EXAMINED_MAX: u64 = 1_000;
 
 type Stored = IGovernance::proposalOfReturn;
 
+/// The proposals that a node has seen closed for good. The state has no list of the open ones, so this spares a search
+/// for them from reading the others again.
+#[derive(Debug, Default)]
+pub struct ClosedProposals(Mutex<Closed>);
+
+#[derive(Debug, Default)]
+struct Closed {
+    ids: BTreeSet<u64>,
+    /// The number and the hash of a block in which all of them are closed. A development node can replace it.
+    anchor: (u64, B256),
+}
+
+impl ClosedProposals {
+    /// Locks the IDs, after forgetting them if they do not hold for this chain.
+    fn on(&self, chain: &Chain<'_>) -> MutexGuard<'_, Closed> {
+        let mut closed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (number, hash) = closed.anchor;
+        if !StateReader::block_hash(chain.environment.view, number).is_ok_and(|found| found == Some(hash)) {
+            closed.ids.clear();
+        }
+        closed.anchor = (chain.head(), chain.environment.header.hash_slow());
+        closed
+    }
+}
+
 /// Returns a page of proposals, newest first.
 ///
 /// # Errors
 /// Returns an error if the limit is out of range, or the state cannot be read.
-pub fn list_proposals(chain: &Chain<'_>, filter: &ProposalFilter) -> Result<ProposalPage> {
+pub fn list_proposals(chain: &Chain<'_>, closed: &ClosedProposals, filter: &ProposalFilter) -> Result<ProposalPage> {
     let limit = filter.limit.unwrap_or(PAGE_DEFAULT);
     if !(1..=PAGE_MAX).contains(&limit) {
         return Err(GovernanceError::Invalid {
@@ -37,14 +67,21 @@ pub fn list_proposals(chain: &Chain<'_>, filter: &ProposalFilter) -> Result<Prop
     let mut id = filter.cursor.unwrap_or(count).min(count);
     let end = id.saturating_sub(EXAMINED_MAX);
     let mut selected = Vec::new();
+    let mut closed = closed.on(chain);
     while id > end && selected.len() < limit {
-        let stored = load(chain, id)?;
-        let is_open = matches!(stored.status, ProposalStatus::Open | ProposalStatus::Waiting);
-        if filter.open.is_none_or(|open| open == is_open) {
-            selected.push((id, stored));
+        let is_ruled_out = filter.open == Some(true) && closed.ids.contains(&id);
+        if !is_ruled_out {
+            let stored = load(chain, id)?;
+            closed.ids.extend(is_closed_for_good(chain, &stored).then_some(id));
+            let is_open = matches!(stored.status, ProposalStatus::Open | ProposalStatus::Waiting);
+            if filter.open.is_none_or(|open| open == is_open) {
+                selected.push((id, stored));
+            }
         }
         id -= 1;
     }
+    drop(closed);
+
     Ok(ProposalPage { proposals: describe_all(chain, &selected)?, next: (id > 0).then_some(id), count })
 }
 
@@ -57,6 +94,15 @@ pub fn find_proposal(chain: &Chain<'_>, id: u64) -> Result<Option<GovernanceProp
         return Ok(None);
     }
     Ok(describe_all(chain, &[(id, load(chain, id)?)])?.pop())
+}
+
+fn is_closed_for_good(chain: &Chain<'_>, stored: &Stored) -> bool {
+    match stored.status {
+        ProposalStatus::Enacted | ProposalStatus::Rejected => true,
+        // The status rests on an estimate of the next block's time, and that block can be earlier.
+        ProposalStatus::Expired => stored.expiry < chain.environment.header.timestamp,
+        _ => false,
+    }
 }
 
 fn load(chain: &Chain<'_>, id: u64) -> Result<Stored> {

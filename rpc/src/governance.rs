@@ -26,7 +26,7 @@ type Prepare<R> = fn(&Chain<'_>, &Participation, &R) -> Result<Preparation, Gove
 pub(crate) fn register(module: &mut Module) -> Result<(), RegisterMethodError> {
     heavy(module, "pervade_getProposals", 1, |api, arguments| {
         let filter: ProposalFilter = arguments.optional(0)?.unwrap_or_default();
-        json(&with_chain(api, |chain| list_proposals(chain, &filter))?)
+        json(&with_chain(api, |chain| list_proposals(chain, &api.closed_proposals, &filter))?)
     })?;
     heavy(module, "pervade_getProposal", 1, |api, arguments| {
         let id: u64 = arguments.required(0)?;

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use pervade_agreements::Agreements;
 use pervade_chainspec::{BlockForks, ChainSpec};
 use pervade_evm_ext::BlockOverrides;
+use pervade_governance::ClosedProposals;
 use pervade_history::{HistoryStores, catalog::CatalogHandle};
 use pervade_host::clock::unix_seconds;
 use pervade_storage::{RecoveredBlock, StateReader, StateView, Storage};
@@ -47,6 +48,7 @@ pub(crate) struct Api {
     pub(crate) heavy: Heavy,
     pub(crate) filters: Arc<Filters>,
     pub(crate) tips: RecentTips,
+    pub(crate) closed_proposals: ClosedProposals,
     pub(crate) history: Arc<HistoryStores>,
     pub(crate) agreements: Agreements,
     pub(crate) gateways: Contacts,
@@ -97,6 +99,7 @@ impl Api {
             heavy,
             filters,
             tips,
+            closed_proposals: ClosedProposals::default(),
             history,
             agreements,
             gateways,

@@ -3,12 +3,14 @@ use super::harness::{CHAIN_ID, TestNode, config};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_signer_local::PrivateKeySigner;
 use pervade_chainspec::{ChainSpec, MemberConfig, NetworkParams, NodeId, PrecompileActivations, ValidatorConfig};
+use pervade_evm_ext::{BlockOverrides, CallEnvironment, StateOverrides};
+use pervade_governance::{Chain, ClosedProposals, list_proposals};
 use pervade_host::clock::unix_seconds;
 use pervade_rpc::{ClusterStatus, ClusterView, PeerStatus, SyncProgress};
-use pervade_rpc_types::{GovernanceProposal, PreparedAction, ProposalPage, ProposalStage};
-use pervade_storage::StorageOptions;
+use pervade_rpc_types::{GovernanceProposal, PreparedAction, ProposalFilter, ProposalPage, ProposalStage};
+use pervade_storage::{ReadCounts, StorageOptions};
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// Returns the key of a validator, which both votes and signs blocks. Only the first two have a seat.
 fn key(number: u8) -> PrivateKeySigner {
@@ -110,6 +112,44 @@ async fn lists_open_and_closed_proposals_in_pages() {
     let support = |number| rejected.voters.iter().find(|voter| voter.account == account(number)).unwrap().support;
     assert_eq!((rejected.stage, support(1), support(2)), (ProposalStage::Rejected, Some(true), Some(false)));
     assert_eq!(node.call("pervade_getProposal", json!([5])).await, Value::Null);
+}
+
+/// Returns the IDs of the open proposals, and the number of slots that were read for them.
+fn open_proposals(node: &TestNode, closed: &ClosedProposals) -> (Vec<u64>, u64) {
+    let head = node.storage.head();
+    let view = node.storage.latest_view();
+    let environment = CallEnvironment {
+        spec: &node.spec,
+        view: &view,
+        header: head.header(),
+        block_overrides: BlockOverrides::default(),
+        state_overrides: StateOverrides::default(),
+        gas_max: 10_000_000,
+        time_max: Duration::from_secs(600),
+    };
+    let chain = Chain { environment, storage: &node.storage, gas_price: 0 };
+    let filter = ProposalFilter { open: Some(true), ..ProposalFilter::default() };
+    let (page, reads) = ReadCounts::of(|| list_proposals(&chain, closed, &filter).unwrap());
+    (page.proposals.iter().map(|it| it.id).collect(), reads.slots)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_open_proposals_reads_a_closed_one_only_once() {
+    let node = start().await;
+    let closed = ClosedProposals::default();
+    let (_, slots_without_proposals) = open_proposals(&node, &closed);
+    for (number, support) in [(1, true), (2, false)] {
+        propose(&node, gateway(number)).await;
+        assert_eq!(open_proposals(&node, &closed).0, [u64::from(number)]);
+        vote(&node, number.into(), support).await;
+        assert!(open_proposals(&node, &closed).1 > slots_without_proposals);
+        assert_eq!(open_proposals(&node, &closed), (Vec::new(), slots_without_proposals));
+    }
+
+    // On other blocks, as after `evm_revert`, the same ID is open again.
+    let other = start().await;
+    propose(&other, gateway(1)).await;
+    assert_eq!(open_proposals(&other, &closed).0, [1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
