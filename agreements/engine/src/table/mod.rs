@@ -320,7 +320,7 @@ struct BoundedRows {
     ranks: BTreeSet<(row::Rank, u64)>,
     /// The IDs of the rows that name each account.
     by_account: BTreeSet<(Address, u64)>,
-    /// The IDs of the rows that list each thing, fleet or stream.
+    /// The IDs of the rows that list or read each thing, fleet or stream.
     by_thing: BTreeSet<(B256, u64)>,
     /// The IDs of the rows with each key of a [`Footprint`].
     by_footprint: BTreeSet<(u64, u64)>,
@@ -333,7 +333,7 @@ impl BoundedRows {
         self.bytes += row.bytes();
         self.ranks.insert((row.rank, row.id));
         self.by_account.extend(row.named_accounts().map(|account| (account, row.id)));
-        self.by_thing.extend(row.things.iter().map(|thing| (*thing, row.id)));
+        self.by_thing.extend(row.named_things().map(|thing| (thing, row.id)));
         self.by_footprint.extend(row.footprint.keys.iter().map(|key| (*key, row.id)));
         self.all.insert(row.id, row);
         while self.bytes > bytes_max
@@ -350,8 +350,8 @@ impl BoundedRows {
             for account in row.named_accounts() {
                 self.by_account.remove(&(account, id));
             }
-            for thing in &row.things {
-                self.by_thing.remove(&(*thing, id));
+            for thing in row.named_things() {
+                self.by_thing.remove(&(thing, id));
             }
             for key in &row.footprint.keys {
                 self.by_footprint.remove(&(*key, id));
@@ -359,7 +359,7 @@ impl BoundedRows {
         }
     }
 
-    /// Returns the rows that name one of `accounts` and list one of `things`, by ascending ID. An empty list admits all.
+    /// Returns the rows that name one of `accounts` and one of `things`, by ascending ID. An empty list admits all.
     fn naming(&self, accounts: &[Address], things: &[B256]) -> Vec<&Row> {
         let ids = match (things, accounts) {
             ([], []) => return self.all.values().map(Arc::as_ref).collect(),

@@ -197,6 +197,12 @@ impl Row {
         parties.chain(self.accounts.iter().copied())
     }
 
+    /// Returns what the offers list and what the items read. The chain does not check that they agree. Some of them repeat.
+    pub(super) fn named_things(&self) -> impl Iterator<Item = B256> {
+        let private = self.private.iter().flat_map(|view| &view.devices);
+        self.things.iter().chain(&self.public.devices).chain(private).copied()
+    }
+
     /// Returns whether the row can change if the policy or the membership of one of these accounts does.
     pub(super) fn depends_on(&self, accounts: &BTreeSet<Address>) -> bool {
         let mut named = self.payees.iter().chain([&self.supplier, &self.customer]);
@@ -251,9 +257,14 @@ impl Row {
         // A name has at most 31 bytes.
         let payees = self.payees.len() * (size_of::<NamedAccount>() + 32);
         let views = self.public.bytes() + self.private.as_deref().map_or(0, |view| size_of::<View>() + view.bytes());
-        let index = self.things.len() * size_of::<(B256, u64)>();
+        let index = self.named_things().count() * size_of::<(B256, u64)>();
         let footprint = self.footprint.keys.len() * (size_of::<u64>() + size_of::<(u64, u64)>());
         size_of::<Self>() + ROW_OVERHEAD_BYTES + lists + index + footprint + payees + views
+    }
+
+    #[cfg(test)]
+    pub(super) fn reading_privately(self, device: B256) -> Self {
+        Self { private: Some(Box::new(View { devices: vec![device], ..View::default() })), ..self }
     }
 
     #[cfg(test)]
