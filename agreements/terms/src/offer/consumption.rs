@@ -5,7 +5,7 @@ use super::{
     properties_of,
     rehearsal::{
         cases::hourly_rate,
-        variants::{recent_series, variants},
+        variants::{recent_public_series, variants},
     },
 };
 use crate::parameters::{int, list};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// The sources of a fleet whose readings are sampled. They share a review's recent readings, and get about a day each.
 const SAMPLED_SOURCES_MAX: usize = 8;
 
-/// Assumes the recent consumption for each register of a `metered` draft whose file states none.
+/// Assumes the recent consumption for each public register of a `metered` draft whose file states none.
 ///
 /// Items with the same terms get the median of a sample. Terms of its own for each would be more than anyone can review.
 pub(super) fn assume(chain: &dyn Chain, plan: &Plan<'_>, draft: &mut Draft) -> Result<(), OfferError> {
@@ -53,7 +53,7 @@ fn assume_for(
     let count = (SAMPLED_SOURCES_MAX / sources.len().max(1)).max(1);
     let sample = indexes.iter().step_by(indexes.len().div_ceil(count));
     let sampled = Vec::from_iter(sample.flat_map(|index| draft.annex.items[*index].sources.iter().cloned()));
-    let recent = recent_series(chain, &draft.offer, &cases, &sampled)?;
+    let recent = recent_public_series(chain, &draft.offer, &cases, &sampled)?;
 
     let mut raw = cases.raw.clone();
     for source in open.iter().copied().filter(|it| !cases.is_sessions(*it) && !cases.restarts(*it)) {

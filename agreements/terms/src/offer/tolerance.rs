@@ -7,7 +7,7 @@ use super::{
     properties_of,
     rehearsal::{
         cases::{TOLERANCE_POINTS_MAX, fraction, varies, within},
-        variants::{recent_series, variants},
+        variants::{recent_public_series, variants},
     },
 };
 use crate::parameters::{int, list};
@@ -48,7 +48,7 @@ pub(super) fn fit(chain: &dyn Chain, plan: &Plan<'_>, draft: &mut Draft) -> Resu
             continue;
         }
         let recent = Vec::from_iter(
-            recent_series(chain, &draft.offer, &cases, &item.sources)?.into_iter().map(|it| it.readings),
+            recent_public_series(chain, &draft.offer, &cases, &item.sources)?.into_iter().map(|it| it.readings),
         );
         if recent.first().is_none_or(|readings| readings.len() < 2) {
             continue;

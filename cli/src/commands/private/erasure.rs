@@ -102,7 +102,7 @@ pub(super) async fn erase(args: &EraseArgs) -> Result<(), CliError> {
     if args.device.is_some() && !args.unknown_device && names::id_of(&account.node, call.device).await?.is_none() {
         let reason = format!(
             "the node has no message of {scope}, so it is mistyped or already erased; `pervade thing show` lists the \
-             fleet's devices. If only gateways or other nodes have its messages, pass --unknown-device"
+             fleet's devices. A new message can wait a minute for its batch. If only gateways or other nodes have its messages, pass --unknown-device"
         );
         return Err(CliError::Setting { setting: "device", reason });
     }

@@ -42,6 +42,23 @@ pub(crate) fn recent_end(chain: &dyn Chain, offer: &Offer) -> u64 {
     chain.now().min(offer.timing.boundaries.last().copied().unwrap_or(u64::MAX))
 }
 
+/// Like [`recent_series`], but without the readings of private sources. The other party sees an offer before it has
+/// signed, and a default that followed those readings would show it what the previous tenant has used.
+pub(crate) fn recent_public_series(
+    chain: &dyn Chain,
+    offer: &Offer,
+    cases: &Cases<'_>,
+    sources: &[Source],
+) -> Result<Vec<Series>, OfferError> {
+    let mut all = recent_series(chain, offer, cases, sources)?;
+    for (source, series) in sources.iter().zip(&mut all) {
+        if offer.streams.iter().any(|it| it.may_share(source)) {
+            series.readings.clear();
+        }
+    }
+    Ok(all)
+}
+
 /// Returns the latest readings of each source, up to the end of the agreement.
 pub(crate) fn recent_series(
     chain: &dyn Chain,

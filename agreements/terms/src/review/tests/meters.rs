@@ -33,6 +33,20 @@ fn long_the_default_tolerance_fits_the_load_and_needs_no_override() {
 }
 
 #[test]
+fn an_offer_shows_nothing_of_what_a_private_meter_has_counted() {
+    let item = |watts, is_private| {
+        let mut world = meter(watts, 0).with(json!({"arbiter": "auditor"}));
+        world.device.is_private = is_private;
+        let item = world.draft("seller").unwrap().annex.items.remove(0);
+        (item.parameters, item.tolerance, item.lowest, item.highest)
+    };
+    assert_eq!(item(40, true), item(10_000, true));
+
+    let [idle, busy] = [40, 10_000].map(|watts| item(watts, false));
+    assert!(idle.0 != busy.0 && idle.1 != busy.1, "a public meter's defaults follow its readings");
+}
+
+#[test]
 fn a_clock_that_cannot_date_a_bill_is_pointed_out() {
     assert_eq!([0, Reading::GATEWAY_TIME].map(|flags| notes(&brief(flags), "arrival-time")), [false, true]);
     let mut world = World::brief("metered");
