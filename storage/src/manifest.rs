@@ -141,12 +141,13 @@ impl Drop for ManifestMarker {
 mod tests {
     use super::*;
     use crate::{
-        StorageOptions,
+        RulesStamp, StorageOptions,
         backend::{Database, handle},
         batch::DatabaseBatch,
         columns::Column,
-        open::{DATABASE, open_database},
+        open::{DATABASE, FIRST_TRACKED_VERSION, open_database},
     };
+    use pervade_chainspec::ProtocolVersion;
 
     const ENTRY: &[u8] = b"entry";
 
@@ -195,17 +196,31 @@ mod tests {
         assert_eq!(encode_marker("MANIFEST-000005", 0x102), expected);
     }
 
+    /// Writes a database under a protocol version. It has two logs, and the first has the only copy of the index's entry.
+    fn write_two_logs(dir: &Path, version: ProtocolVersion) {
+        fs::write(dir.join("rules"), RulesStamp::for_versions(version, version).encoded()).unwrap();
+        let database = open(dir, false).unwrap();
+        put(&database, Column::LogIndex);
+        put(&database, Column::Headers);
+        flush(&database, Column::Headers);
+        put(&database, Column::Meta);
+    }
+
+    #[test]
+    fn database_of_version_3_opens_read_only_with_the_options_of_release_0_4_0() {
+        let dir = tempfile::tempdir().unwrap();
+        write_two_logs(dir.path(), ProtocolVersion::V3);
+        let column = Column::LogIndex.name();
+        let options = rocksdb::Options::default();
+        let rocks = rocksdb::DB::open_cf_for_read_only(&options, dir.path().join(DATABASE), [column], false).unwrap();
+        assert!(rocks.get_cf(rocks.cf_handle(column).unwrap(), ENTRY).unwrap().is_some());
+    }
+
     #[test]
     fn lost_log_that_only_an_index_needs_is_refused() {
         for is_deleted in [true, false] {
             let dir = tempfile::tempdir().unwrap();
-            let database = open(dir.path(), false).unwrap();
-            put(&database, Column::LogIndex);
-            put(&database, Column::Headers);
-            // The flush starts a second log. The first one has the only copy of the index's entry.
-            flush(&database, Column::Headers);
-            put(&database, Column::Meta);
-            drop(database);
+            write_two_logs(dir.path(), FIRST_TRACKED_VERSION);
             assert_intact(dir.path());
 
             let files = fs::read_dir(dir.path().join(DATABASE)).unwrap().map(|file| file.unwrap().path());

@@ -28,7 +28,7 @@ use crate::{
     writer::WriteQueue,
 };
 use alloy_primitives::B256;
-use pervade_chainspec::ChainSpec;
+use pervade_chainspec::{ChainSpec, ProtocolVersion};
 use rocksdb::{ColumnFamilyDescriptor, DB, ErrorKind, Options};
 use std::{
     fs::{self, File},
@@ -38,6 +38,8 @@ use std::{
 };
 
 pub(crate) const DATABASE: &str = "db";
+/// The protocol version from which the manifest records the sizes of the earlier write-ahead logs.
+pub(crate) const FIRST_TRACKED_VERSION: ProtocolVersion = ProtocolVersion::V4;
 /// The name to which an incomplete database is moved before deletion. Deleting it in place is unsafe, because RocksDB
 /// cannot open a directory that lacks some of its files.
 const DISCARDED_DATABASE: &str = "remains";
@@ -279,7 +281,7 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
     }
 
     // These checks come before RocksDB opens the directory, so that a refusal changes no file.
-    RulesStamp::check_directory(dir)?;
+    let rules = RulesStamp::check_directory(dir)?;
     FORMAT.check(dir)?;
     if !options.read_only {
         let failed = |source| StorageError::Directory { path: path.clone(), source };
@@ -294,6 +296,11 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
 
     let cache = block_cache(options.block_cache_bytes);
     let mut database_options = database_options(options);
+    // RocksDB crashes if it opens a database with tracked logs read-only and without this option, as release 0.4.0 does.
+    // The logs are therefore tracked only once that release refuses the directory.
+    if !options.read_only && rules.is_none_or(|stamp| stamp.last < FIRST_TRACKED_VERSION) {
+        database_options.set_track_and_verify_wals_in_manifest(false);
+    }
     if !options.preallocates {
         let changed = database_options.get_options_from_string("allow_fallocate=false");
         database_options = changed.map_err(StorageError::database("configure"))?;

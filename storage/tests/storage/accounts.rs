@@ -2,7 +2,7 @@
 use crate::chain::{Chain, block, open_in_memory};
 use alloy_primitives::{Address, Bytes};
 use pervade_storage::{ACCOUNT_INDEX_STEP_MAX, Direction, HistoryMode, Involvement, MemoryDisk, StateChanges, Storage};
-use rocksdb::{DB, IteratorMode, Options};
+use rocksdb::{DB, IteratorMode};
 
 const RECIPIENT: u8 = 9;
 
@@ -145,7 +145,7 @@ fn entries_of_pruned_blocks_are_deleted() {
     chain.storage = None;
 
     let path = chain.dir.path().join("db");
-    let database = DB::open_cf_for_read_only(&Options::default(), path, ["log_index"], false).unwrap();
+    let database = DB::open_cf_for_read_only(&crate::reader_options(), path, ["log_index"], false).unwrap();
     let entries = database.iterator_cf(database.cf_handle("log_index").unwrap(), IteratorMode::Start);
     assert_eq!(entries.count(), 2, "the sender and the recipient of block 600");
 }

@@ -5,7 +5,7 @@ use alloy_primitives::{Address, U256};
 use pervade_storage::{
     AccountChange, AccountState, HistoryMode, NODE_CACHE_BYTES_DEFAULT, StateChanges, StateView, StorageOptions,
 };
-use rocksdb::{DB, IteratorMode, Options};
+use rocksdb::{DB, IteratorMode};
 
 /// The number of accounts that the measured block changes.
 const TOUCHED: u64 = 50;
@@ -129,7 +129,7 @@ fn long_history_of_branches_is_small_and_restores_every_proof() {
     }
 
     let path = chain.dir.path().join("db");
-    let database = DB::open_cf_for_read_only(&Options::default(), path, ["history"], false).unwrap();
+    let database = DB::open_cf_for_read_only(&crate::reader_options(), path, ["history"], false).unwrap();
     let entries = database.iterator_cf(database.cf_handle("history").unwrap(), IteratorMode::Start);
     let bytes: usize = entries.map(|entry| entry.unwrap().1.len()).sum();
     // In full, the two upper branches on the path of an account would take 1,064 bytes.

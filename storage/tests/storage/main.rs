@@ -26,3 +26,10 @@ mod snapshots;
 mod speed;
 mod staged;
 mod state;
+
+/// Returns the options with which a test reads a database's columns itself. RocksDB crashes if they track no logs.
+fn reader_options() -> rocksdb::Options {
+    let mut options = rocksdb::Options::default();
+    options.set_track_and_verify_wals_in_manifest(true);
+    options
+}

@@ -20,7 +20,7 @@ fn chain(blocks: u64) -> Chain {
 fn keys(chain: &Chain, column: &str) -> usize {
     let path = chain.dir.path().join("db");
     let names = DB::list_cf(&Options::default(), &path).unwrap();
-    let database = DB::open_cf_for_read_only(&Options::default(), &path, names, false).unwrap();
+    let database = DB::open_cf_for_read_only(&crate::reader_options(), &path, names, false).unwrap();
     database.iterator_cf(database.cf_handle(column).unwrap(), IteratorMode::Start).count()
 }
 

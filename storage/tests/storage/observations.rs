@@ -116,7 +116,7 @@ fn consecutive_messages_that_differ_in_one_attribute_keep_it() {
 fn dump(dir: &Path, columns: &[&str]) -> Vec<(String, Vec<u8>, Vec<u8>)> {
     let path = dir.join("db");
     let names = DB::list_cf(&Options::default(), &path).unwrap();
-    let database = DB::open_cf_for_read_only(&Options::default(), &path, names, false).unwrap();
+    let database = DB::open_cf_for_read_only(&crate::reader_options(), &path, names, false).unwrap();
     let mut dump = Vec::new();
     for column in columns {
         for item in database.iterator_cf(database.cf_handle(column).unwrap(), IteratorMode::Start) {

@@ -97,8 +97,11 @@ impl Haystack {
 
     /// Adds the keys and values of all columns, which RocksDB decompresses from its tables and its write-ahead log.
     fn add_database(&mut self, path: &Path) -> eyre::Result<()> {
-        let columns = DB::list_cf(&Options::default(), path)?;
-        let database = DB::open_cf_for_read_only(&Options::default(), path, &columns, false)?;
+        // RocksDB crashes if it reads a database with tracked logs without this option.
+        let mut options = Options::default();
+        options.set_track_and_verify_wals_in_manifest(true);
+        let columns = DB::list_cf(&options, path)?;
+        let database = DB::open_cf_for_read_only(&options, path, &columns, false)?;
         for name in &columns {
             let mut bytes = Vec::new();
             for record in database.iterator_cf(database.cf_handle(name).expect("it was opened"), IteratorMode::Start) {
