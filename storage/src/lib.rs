@@ -67,6 +67,7 @@ mod genesis;
 mod history;
 mod holds;
 mod log_index;
+mod lru;
 mod maintenance;
 mod manifest;
 mod memory_disk;

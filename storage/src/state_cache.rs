@@ -3,9 +3,8 @@
 //! The cache is labeled with the block number and state root that its entries belong to, and serves only views with
 //! that label. A commit changes the entries and the label under the same locks. A reader that races with a commit or an
 //! unwind can therefore neither see nor insert a stale value.
-use crate::{Account, StateUpdate, StorageError};
+use crate::{Account, StateUpdate, StorageError, lru::LruTable};
 use alloy_primitives::{Address, B256, U256, map::DefaultHashBuilder};
-use hashlink::LruCache;
 use parking_lot::Mutex;
 use std::hash::{BuildHasher, Hash};
 
@@ -13,7 +12,7 @@ use std::hash::{BuildHasher, Hash};
 const SHARDS: usize = 16;
 /// The number of accounts in a shard. All shards take 5 MiB.
 const SHARD_ACCOUNTS_MAX: usize = 1_750;
-/// The number of slots in a shard. All shards take 57 MiB, which are allocated as they fill. Devices report in turn, so
+/// The number of slots in a shard. All shards take 49 MiB, which are allocated as they fill. Devices report in turn, so
 /// a fleet whose slots do not all fit gets no hits at all. A device uses one slot, another for its latest values, and
 /// one for each trigger.
 const SHARD_SLOTS_MAX: usize = 28_000;
@@ -55,13 +54,12 @@ pub(crate) struct ValueCache<K, V> {
 
 struct Shard<K, V> {
     state: StateId,
-    /// The map of schnellru 0.2 would not do. Once it evicts, it either doubles its table or sheds half of its entries.
-    values: LruCache<K, V>,
+    values: LruTable<K, V>,
 }
 
 impl<K: Hash + Eq, V: Copy> ValueCache<K, V> {
     fn new(state: StateId, shard_values_max: usize) -> Self {
-        let shard = |_| Mutex::new(Shard { state, values: LruCache::new(shard_values_max) });
+        let shard = |_| Mutex::new(Shard { state, values: LruTable::new(shard_values_max) });
         Self { shards: std::array::from_fn(shard), hasher: DefaultHashBuilder::default() }
     }
 
@@ -74,7 +72,7 @@ impl<K: Hash + Eq, V: Copy> ValueCache<K, V> {
     ) -> Result<V, StorageError> {
         let shard = &self.shards[self.shard_of(&key)];
         let lock = || Some(shard.lock()).filter(|shard| shard.state == state);
-        if let Some(value) = lock().and_then(|mut shard| shard.values.get(&key).copied()) {
+        if let Some(value) = lock().and_then(|mut shard| shard.values.get(&key)) {
             return Ok(value);
         }
         let value = read()?;
@@ -94,9 +92,7 @@ impl<K: Hash + Eq, V: Copy> ValueCache<K, V> {
             shard.state = next;
         }
         for (key, value) in changes {
-            if let Some(cached) = shards[self.shard_of(&key)].values.peek_mut(&key) {
-                *cached = value;
-            }
+            shards[self.shard_of(&key)].values.replace(&key, value);
         }
     }
 
