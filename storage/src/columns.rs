@@ -43,6 +43,8 @@ const SMALL_RECORDS_BLOCK_BYTES: usize = 16 << 10;
 const SMALL_RECORDS_RESTART_INTERVAL: i32 = 64;
 /// The bloom filter size, which trades memory against wasted reads for absent keys.
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
+/// The size of a memtable's bloom filter as a share of the memtable. That is 160 KiB, or 10 bits for 130,000 keys.
+const MEMTABLE_BLOOM_SHARE: f64 = 0.01;
 
 /// The level of zstd. RocksDB's default of 3 is slower, and finds little more in hashes and padded words.
 const ZSTD_LEVEL: i32 = 1;
@@ -270,6 +272,11 @@ impl Column {
         options.set_compression_options(WINDOW_BITS_DEFAULT, ZSTD_LEVEL, 0, 0);
         options.set_write_buffer_size(if self.is_hot() { WRITE_BUFFER_HOT_BYTES } else { WRITE_BUFFER_COLD_BYTES });
         options.set_arena_block_size(MEMTABLE_ALLOCATION_BYTES);
+        // Each new account, slot and transaction is first looked up in vain.
+        if matches!(self, Self::Accounts | Self::Slots | Self::TransactionLookup) {
+            options.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_SHARE);
+            options.set_memtable_whole_key_filtering(true);
+        }
         if self.is_hot() {
             options.set_level_zero_file_num_compaction_trigger(HOT_LEVEL_0_FILES);
         }

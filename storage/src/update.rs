@@ -5,7 +5,10 @@ use crate::{
     content::ContentDiff,
     trie::{LeafChange, NoNodes, NodeChange, update_leaves, update_trie},
 };
-use alloy_primitives::{Address, B256, Bytes, U256, keccak256, map::B256Map};
+use alloy_primitives::{
+    Address, B256, Bytes, U256, keccak256, keccak256_uncached,
+    map::{AddressMap, B256Map},
+};
 use alloy_trie::{EMPTY_ROOT_HASH, Nibbles};
 use rayon::prelude::*;
 use std::{collections::BTreeMap, mem::size_of_val};
@@ -36,6 +39,10 @@ pub struct StateUpdate {
     pub(crate) content: ContentDiff,
     /// The index into `storages` for each hashed address.
     owners: B256Map<usize>,
+    /// The index into `accounts` for each address. The first read of an account searches every layer.
+    addresses: AddressMap<usize>,
+    /// The result of [`Self::count_bytes`].
+    bytes: usize,
 }
 
 /// An account before and after a block.
@@ -91,7 +98,22 @@ impl StateUpdate {
         let number = view.number().saturating_add(1);
         let code = changes.code.clone();
         let content = ContentDiff::new(view, changes, &storages)?;
-        Ok(Self { number, parent_root, state_root, accounts, storages, account_nodes, code, content, owners })
+        let addresses = accounts.iter().enumerate().map(|(index, diff)| (diff.address, index)).collect();
+        let mut update = Self {
+            number,
+            parent_root,
+            state_root,
+            accounts,
+            storages,
+            account_nodes,
+            code,
+            content,
+            owners,
+            addresses,
+            bytes: 0,
+        };
+        update.bytes = update.count_bytes();
+        Ok(update)
     }
 
     /// Returns the changed accounts in address order, each with its new value or `None` if it was deleted.
@@ -101,8 +123,7 @@ impl StateUpdate {
 
     /// Returns the block's change to an account, if any.
     pub(crate) fn account(&self, address: &Address) -> Option<&AccountDiff> {
-        let index = self.accounts.binary_search_by(|diff| diff.address.cmp(address)).ok()?;
-        self.accounts.get(index)
+        self.accounts.get(*self.addresses.get(address)?)
     }
 
     /// Returns the new value of a slot, or `None` if the block did not change it.
@@ -134,7 +155,11 @@ impl StateUpdate {
     }
 
     /// Returns the approximate memory usage, in bytes.
-    pub(crate) fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    fn count_bytes(&self) -> usize {
         fn nodes_bytes(nodes: &[NodeChange]) -> usize {
             let content = nodes.iter().flat_map(|node| [&node.before, &node.after]).flatten();
             size_of_val(nodes).saturating_add(content.map(|node| node.len()).sum())
@@ -145,6 +170,7 @@ impl StateUpdate {
         [
             size_of_val(self),
             size_of_val(&self.accounts[..]),
+            self.addresses.capacity().saturating_mul(size_of::<(Address, usize)>()),
             storages.sum(),
             nodes_bytes(&self.account_nodes),
             self.code.values().map(|code| code.len()).sum(),
@@ -163,7 +189,8 @@ fn diff_account(
     address: &Address,
     change: &AccountChange,
 ) -> Result<AccountAndStorage, StorageError> {
-    let owner = keccak256(address);
+    // A miss in the global cache of hashes costs more than a hit saves, and every new account would be one.
+    let owner = keccak256_uncached(address);
     let before = view.account(address)?;
     let root_before = before.map_or(EMPTY_ROOT_HASH, |account| account.storage_root);
     let (root_after, storage) = diff_storage(view, address, &owner, root_before, change)?;
