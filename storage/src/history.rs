@@ -11,7 +11,7 @@
 //! entry. A reader that reads the current record *first* needs no database snapshot: if a later block is written in
 //! between, the reader finds that block's history entry.
 //!
-//! The entry of a branch node is usually a [patch](crate::codec::patch) against the node's next version. The reader then
+//! The entry of a trie node is usually a [patch](crate::codec::patch) against the node's next version. The reader then
 //! continues to the first entry that is a full node, or else takes the current record, and applies the patches from the
 //! newest to the oldest. An outdated current record gives the same result, because the oldest patch of each byte wins.
 use crate::{
@@ -30,7 +30,7 @@ use crate::{
 use alloy_primitives::{B256, U256};
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
-/// One in this many versions of a branch node is stored in full, which limits the patches that a lookup reads. The
+/// One in this many versions of a trie node is stored in full, which limits the patches that a lookup reads. The
 /// node's hash decides, because a rule on block numbers could always miss a node that changes periodically.
 const VERSIONS_PER_FULL_NODE: u8 = 16;
 
@@ -143,7 +143,7 @@ impl UpdateWriter<'_> {
 
     fn change_node(&mut self, owner: Option<&B256>, node: &NodeChange) -> Result<(), StorageError> {
         let [before, after] = [&node.before, &node.after].map(|rlp| rlp.as_ref().map(|rlp| &rlp[..]));
-        let patch = match (before, after, node.inner_hash) {
+        let patch = match (before, after, node.hash) {
             (Some(before), Some(after), Some(hash)) if !hash[0].is_multiple_of(VERSIONS_PER_FULL_NODE) => {
                 patch::encode(before, after)
             }

@@ -68,7 +68,9 @@ impl NodeCache {
 
     fn insert_changes(&self, owner: Option<&B256>, changes: &[NodeChange]) {
         for change in changes {
-            if let (Some(rlp), Some(hash)) = (&change.after, change.inner_hash) {
+            if change.is_inner
+                && let (Some(rlp), Some(hash)) = (&change.after, change.hash)
+            {
                 self.insert(owner, &change.path, hash, rlp.clone());
             }
         }

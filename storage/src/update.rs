@@ -259,8 +259,7 @@ fn wipe_storage(
     let mut nodes: BTreeMap<Nibbles, NodeChange> =
         new_nodes.into_changes().into_iter().map(|change| (change.path, change)).collect();
     for (path, before) in view.nodes_of(owner)? {
-        let deletion = || NodeChange { path, before: None, after: None, inner_hash: None };
-        nodes.entry(path).or_insert_with(deletion).before = Some(before);
+        nodes.entry(path).or_insert_with(|| NodeChange::at(path)).before = Some(before);
     }
 
     let slots = slots.into_iter().filter(|(_, (before, after))| before != after);

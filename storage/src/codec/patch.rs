@@ -5,7 +5,8 @@
 //! repeated   be2 offset, the 32 bytes of the previous version at that offset
 //! ```
 //!
-//! A block usually changes one of a branch's 16 hashes, so a patch takes 35 bytes instead of 532.
+//! A block usually changes one of a branch's 16 hashes, so a patch takes 35 bytes instead of 532. It also takes
+//! 35 bytes for a leaf with a new value of the same length, instead of about 70 for a slot and 110 for an account.
 use super::RecordCursor;
 use crate::{StorageError, columns::Column};
 
@@ -21,15 +22,24 @@ pub(crate) fn is_patch(entry: &[u8]) -> bool {
 /// Returns the patch that turns `after` into `before`, or `None` if their lengths differ or it would save no space.
 pub(crate) fn encode(before: &[u8], after: &[u8]) -> Option<Vec<u8>> {
     let last_offset = before.len().checked_sub(PART_BYTES).filter(|_| before.len() == after.len())?;
-    let mut patch = vec![MARKER];
+    let mut patch = Vec::with_capacity(before.len());
+    patch.push(MARKER);
     let mut done = 0_usize;
-    while let Some(equal) = before.get(done..)?.iter().zip(after.get(done..)?).position(|(old, new)| old != new) {
+    while let Some(equal) = first_difference(before.get(done..)?, after.get(done..)?) {
         let offset = done.checked_add(equal)?.min(last_offset);
         done = offset.checked_add(PART_BYTES)?;
         patch.extend_from_slice(&u16::try_from(offset).ok()?.to_be_bytes());
         patch.extend_from_slice(before.get(offset..done)?);
     }
     (patch.len() < before.len()).then_some(patch)
+}
+
+/// Returns the offset of the first byte that differs. Most of a branch is unchanged, so this skips 16 bytes at a time.
+fn first_difference(one: &[u8], other: &[u8]) -> Option<usize> {
+    let words = one.as_chunks::<16>().0.iter().zip(other.as_chunks::<16>().0);
+    let skipped = words.take_while(|(old, new)| old == new).count().checked_mul(16)?;
+    let mut rest = one.get(skipped..)?.iter().zip(other.get(skipped..)?);
+    rest.position(|(old, new)| old != new)?.checked_add(skipped)
 }
 
 /// Applies a patch to `node`.

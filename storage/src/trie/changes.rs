@@ -11,8 +11,17 @@ pub struct NodeChange {
     pub before: Option<Bytes>,
     /// The new node, or `None` to delete the record.
     pub after: Option<Bytes>,
-    /// The hash of `after` if it is a branch or extension, which are the nodes worth caching.
-    pub inner_hash: Option<B256>,
+    /// The hash of `after`.
+    pub hash: Option<B256>,
+    /// Whether `after` is a branch or extension, which are the nodes worth caching.
+    pub is_inner: bool,
+}
+
+impl NodeChange {
+    /// Creates a change that has neither a previous nor a new node yet.
+    pub(crate) const fn at(path: Nibbles) -> Self {
+        Self { path, before: None, after: None, hash: None, is_inner: false }
+    }
 }
 
 /// The nodes to write and delete, ordered by path, with one entry per path.
@@ -23,18 +32,31 @@ pub struct NodeChanges {
 
 impl NodeChanges {
     /// Merges the reads, writes and removals that a batch recorded at each path.
-    pub(super) fn from_events(mut events: Vec<(Nibbles, NodeEvent)>) -> Self {
-        sort(&mut events);
-        let mut changes = Vec::with_capacity(events.len());
-        let mut events = events.into_iter().peekable();
-        while let Some((path, first)) = events.next() {
-            let mut merged = MergedEvents::default();
-            merged.add(first);
-            while let Some((_, event)) = events.next_if(|(next, _)| *next == path) {
-                merged.add(event);
+    pub(super) fn from_events(mut lists: Vec<NodeEvents>) -> Self {
+        // An event has over 100 bytes, so sort references. The start of the path decides most comparisons.
+        let mut sorted = Vec::with_capacity(lists.iter().map(Vec::len).sum());
+        sorted.extend(lists.iter_mut().flatten().map(|event| (first_nibbles(&event.0), event)));
+        sorted.sort_by(|(start, one), (other_start, other)| start.cmp(other_start).then_with(|| one.0.cmp(&other.0)));
+
+        let mut changes = Vec::with_capacity(sorted.len());
+        for events in sorted.chunk_by_mut(|(_, one), (_, other)| one.0 == other.0) {
+            let Some((_, first)) = events.first() else { continue };
+            let mut change = NodeChange::at(first.0);
+            let mut is_changed = false;
+            for (_, event) in events {
+                match std::mem::replace(&mut event.1, NodeEvent::Vacate) {
+                    NodeEvent::Read(rlp) => change.before = Some(rlp),
+                    NodeEvent::Write { rlp, hash, is_inner } => {
+                        change.after = Some(rlp);
+                        change.hash = Some(hash);
+                        change.is_inner = is_inner;
+                        is_changed = true;
+                    }
+                    NodeEvent::Vacate => is_changed = true,
+                }
             }
-            if merged.changed {
-                changes.push(merged.change(path));
+            if is_changed {
+                changes.push(change);
             }
         }
         Self { changes }
@@ -84,39 +106,18 @@ impl IntoIterator for NodeChanges {
 pub(super) enum NodeEvent {
     /// This node was previously stored at the path.
     Read(Bytes),
-    /// This node is stored at the path, overriding any `Vacate`. The hash is set for branches and extensions.
-    Write(Bytes, Option<B256>),
+    /// This node is stored at the path, overriding any `Vacate`.
+    Write { rlp: Bytes, hash: B256, is_inner: bool },
     /// The path no longer has a node with its own record.
     Vacate,
 }
 
-#[derive(Default)]
-struct MergedEvents {
-    before: Option<Bytes>,
-    after: Option<Bytes>,
-    inner_hash: Option<B256>,
-    changed: bool,
-}
+/// The events that one thread recorded, unsorted. A path may be read, vacated and written again.
+pub(super) type NodeEvents = Vec<(Nibbles, NodeEvent)>;
 
-impl MergedEvents {
-    fn add(&mut self, event: NodeEvent) {
-        match event {
-            NodeEvent::Read(rlp) => self.before = Some(rlp),
-            NodeEvent::Write(rlp, inner_hash) => {
-                self.after = Some(rlp);
-                self.inner_hash = inner_hash;
-                self.changed = true;
-            }
-            NodeEvent::Vacate => self.changed = true,
-        }
-    }
-
-    fn change(self, path: Nibbles) -> NodeChange {
-        NodeChange { path, before: self.before, after: self.after, inner_hash: self.inner_hash }
-    }
-}
-
-/// Sorts events by path. The stable sort only needs to merge the runs that subtries have already sorted.
-pub(super) fn sort(events: &mut [(Nibbles, NodeEvent)]) {
-    events.sort_by_key(|event| event.0);
+/// Returns the first 16 nibbles of a path, padded with zeros.
+fn first_nibbles(path: &Nibbles) -> u64 {
+    let mut packed = [0; 32];
+    path.pack_to(&mut packed);
+    u64::from_be_bytes(std::array::from_fn(|index| packed[index]))
 }

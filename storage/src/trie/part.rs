@@ -100,8 +100,8 @@ pub fn check_part(
     if built.attach(&at, &[], &subtrie).as_slice() != reference.as_slice() {
         return Err(reject("the leaves do not match the root"));
     }
-    nodes.extend(built.into_events().into_iter().filter_map(|(path, event)| match event {
-        NodeEvent::Write(rlp, _) => Some((path, rlp)),
+    nodes.extend(built.into_events().into_iter().flatten().filter_map(|(path, event)| match event {
+        NodeEvent::Write { rlp, .. } => Some((path, rlp)),
         NodeEvent::Read(_) | NodeEvent::Vacate => None,
     }));
     Ok(VerifiedPart { path: at, siblings, nodes })

@@ -1,7 +1,7 @@
 //! Defines [`Subtrie`], a detached part of a trie, and [`TrieEditor`], which changes it and attaches it at a position.
 use super::{
     build::build,
-    changes::{NodeEvent, sort},
+    changes::{NodeEvent, NodeEvents},
     encode,
     node::{Branch, TrieNode, reference_hash},
     source::{NodeRlp, NodeSource},
@@ -16,9 +16,9 @@ use std::borrow::Cow;
 /// far exceeds the cost of dispatching it to another thread.
 const PARALLEL_CHANGES_MIN: usize = 256;
 
-/// The typical number of node events per change in a large batch: a leaf and a share of a branch, each read and
+/// The typical number of node events per change in a large batch: a leaf and about one branch, each read and
 /// written.
-const EVENTS_PER_CHANGE: usize = 3;
+const EVENTS_PER_CHANGE: usize = 4;
 
 /// The new value of one key. An empty value deletes the key, because a trie cannot store empty values.
 #[derive(Clone, Copy)]
@@ -59,19 +59,23 @@ impl Subtrie<'_> {
 /// The context of a batch update, which reads, encodes and hashes nodes and records the resulting changes.
 pub(super) struct TrieEditor<'s> {
     pub(super) source: NodeSource<'s>,
-    /// The node events, unsorted. A path may be read, vacated and written again.
-    events: Vec<(Nibbles, NodeEvent)>,
+    events: NodeEvents,
+    /// The events of the children that were updated in parallel.
+    forked: Vec<NodeEvents>,
     rlp: Vec<u8>,
 }
 
 impl<'s> TrieEditor<'s> {
     /// Creates a context with capacity for about `changes` changes.
     pub(super) fn new(source: NodeSource<'s>, changes: usize) -> Self {
-        Self { source, events: Vec::with_capacity(changes.saturating_mul(EVENTS_PER_CHANGE)), rlp: Vec::new() }
+        // A larger batch leaves nearly all events to its forks.
+        let events = Vec::with_capacity(changes.min(PARALLEL_CHANGES_MIN).saturating_mul(EVENTS_PER_CHANGE));
+        Self { source, events, forked: Vec::new(), rlp: Vec::new() }
     }
 
-    pub(super) fn into_events(self) -> Vec<(Nibbles, NodeEvent)> {
-        self.events
+    pub(super) fn into_events(mut self) -> Vec<NodeEvents> {
+        self.forked.push(self.events);
+        self.forked
     }
 
     /// Resolves a nonempty reference on the path to `changes`. A leaf whose previous value is known is rebuilt instead
@@ -143,8 +147,8 @@ impl<'s> TrieEditor<'s> {
     fn store(&mut self, at: &Nibbles, kind: TrieNodeKind) -> RlpNode {
         let node = encode::reference(&self.rlp, at.is_empty());
         if let Some(hash) = node.as_hash() {
-            let inner_hash = (kind == TrieNodeKind::Inner).then_some(hash);
-            self.events.push((*at, NodeEvent::Write(Bytes::copy_from_slice(&self.rlp), inner_hash)));
+            let rlp = Bytes::copy_from_slice(&self.rlp);
+            self.events.push((*at, NodeEvent::Write { rlp, hash, is_inner: kind == TrieNodeKind::Inner }));
         }
         node
     }
@@ -165,14 +169,12 @@ impl<'s> TrieEditor<'s> {
             .map(|group| {
                 let mut fork = TrieEditor::new(source, group.changes.len());
                 let result = work(&mut fork, group);
-                sort(&mut fork.events);
-                (result, fork.events)
+                (result, fork.into_events())
             })
             .collect();
         let mut results = Vec::with_capacity(forks.len());
-        self.events.reserve(forks.iter().map(|(_, events)| events.len()).sum());
         for (result, events) in forks {
-            self.events.extend(events);
+            self.forked.extend(events);
             results.push(result);
         }
         results

@@ -33,12 +33,12 @@ impl MemoryNodes {
     /// Applies changes, asserting that they are sorted, effective, and report the correct previous nodes.
     fn apply(&mut self, changes: NodeChanges) {
         let mut last = None;
-        for NodeChange { path, before, after, inner_hash } in changes.into_changes() {
+        for NodeChange { path, before, after, hash, is_inner: reported_inner } in changes.into_changes() {
             assert!(last < Some(path), "changes are not ascending at {path:?}");
             last = Some(path);
             assert_ne!(before, after, "{path:?} does not change");
-            let is_inner = after.as_ref().is_some_and(|rlp| is_inner(&path, rlp));
-            assert_eq!(inner_hash, after.as_ref().filter(|_| is_inner).map(keccak256), "{path:?}");
+            assert_eq!(hash, after.as_ref().map(keccak256), "{path:?}");
+            assert_eq!(reported_inner, after.as_ref().is_some_and(|rlp| is_inner(&path, rlp)), "{path:?}");
             let replaced = match after {
                 Some(rlp) => self.records.insert(path, rlp),
                 None => self.records.remove(&path),
