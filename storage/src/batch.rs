@@ -60,6 +60,14 @@ fn copy(bytes: &[u8]) -> impl FnOnce(&mut Vec<u8>) -> Result<(), StorageError> {
 }
 
 impl DatabaseBatch {
+    /// Makes room for `count` more writes with keys and values of these sizes, which saves growing the buffers.
+    pub(crate) fn reserve(&mut self, column: Column, count: usize, key_bytes: usize, value_bytes: usize) {
+        let ColumnWrites { keys, values, writes } = &mut self.columns[column as usize];
+        keys.reserve(count.saturating_mul(key_bytes));
+        values.reserve(count.saturating_mul(value_bytes));
+        writes.reserve(count);
+    }
+
     pub(crate) fn put(&mut self, column: Column, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         self.put_with(column, key, copy(value))
     }

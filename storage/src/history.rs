@@ -5,7 +5,8 @@
 //! history_index  be8 block        -> the concatenated keys that the block changed
 //! ```
 //!
-//! A key is a [`StateKey`] with its kind byte. The kind and the path length determine its length.
+//! A key is a [`StateKey`](crate::codec::key::StateKey) with its kind byte. The kind and the path length determine its
+//! length.
 //!
 //! The value as of block N is the first history entry (key, block > N), or the current record if there is no such
 //! entry. A reader that reads the current record *first* needs no database snapshot: if a later block is written in
@@ -15,24 +16,17 @@
 //! continues to the first entry that is a full node, or else takes the current record, and applies the patches from the
 //! newest to the oldest. An outdated current record gives the same result, because the oldest patch of each byte wins.
 use crate::{
-    StateUpdate, StorageError,
+    StorageError,
     backend::{Database, ReadPattern},
     batch::DatabaseBatch,
     codec::{
-        account::{encode_account, encode_slot},
-        key::{KIND_ACCOUNT, KIND_ACCOUNT_NODE, KIND_CONTENT_REF, KIND_SLOT, KIND_STORAGE_NODE, StateKey, block_key},
+        key::{KIND_ACCOUNT, KIND_ACCOUNT_NODE, KIND_CONTENT_REF, KIND_SLOT, KIND_STORAGE_NODE, block_key},
         meta, patch,
     },
     columns::Column,
-    content::{self, FreedContent, REFERENCE},
-    trie::NodeChange,
+    content::{self, FreedContent},
 };
-use alloy_primitives::{B256, U256};
-use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
-
-/// One in this many versions of a trie node is stored in full, which limits the patches that a lookup reads. The
-/// node's hash decides, because a rule on block numbers could always miss a node that changes periodically.
-const VERSIONS_PER_FULL_NODE: u8 = 16;
+use std::{borrow::Cow, collections::BTreeSet};
 
 /// The history entries that determine the value of a key as of some block.
 #[derive(Debug, Default)]
@@ -82,92 +76,6 @@ pub(crate) fn value_as_of(database: &Database, key: &[u8], number: u64) -> Resul
     }
     records.status().map_err(StorageError::database("read history"))?;
     Ok(value)
-}
-
-/// Adds the state updates of consecutive blocks to `batch`: each block's history, the final value of each key, and the
-/// `state` marker.
-pub(crate) fn write_updates(batch: &mut DatabaseBatch, group: &[Arc<StateUpdate>]) -> Result<(), StorageError> {
-    for update in group {
-        let index = UpdateWriter { batch, number: update.number, index: Vec::new() }.write(update)?;
-        if !index.is_empty() {
-            batch.put(Column::HistoryIndex, &block_key(update.number), &index)?;
-        }
-        for (hash, code) in &update.code {
-            batch.put(Column::Code, hash.as_slice(), code)?;
-        }
-        for (hash, content) in &update.content.content {
-            batch.put(Column::Content, hash.as_slice(), content)?;
-        }
-        batch.put(Column::Meta, meta::STATE, &block_key(update.number))?;
-    }
-    Ok(())
-}
-
-struct UpdateWriter<'a> {
-    batch: &'a mut DatabaseBatch,
-    number: u64,
-    index: Vec<u8>,
-}
-
-impl UpdateWriter<'_> {
-    /// Writes the update and returns its `history_index` record.
-    fn write(mut self, update: &StateUpdate) -> Result<Vec<u8>, StorageError> {
-        for diff in &update.accounts {
-            let [before, after] = [&diff.before, &diff.after].map(|account| account.as_ref().map(encode_account));
-            self.change(StateKey::Account(&diff.address), before.as_ref(), after.as_ref())?;
-        }
-        let encode = |value: &U256| if value.is_zero() { None } else { Some(encode_slot(value)) };
-        for diff in &update.storages {
-            for (slot, before, after) in &diff.slots {
-                let [before, after] = [before, after].map(encode);
-                self.change(StateKey::Slot(&diff.address, slot), before.as_ref(), after.as_ref())?;
-            }
-        }
-        self.change_nodes(None, &update.account_nodes)?;
-        for diff in &update.storages {
-            self.change_nodes(Some(&diff.owner), &diff.nodes)?;
-        }
-        for (reference, after) in &update.content.refs {
-            let [before, after] = [!after, *after].map(|exists| exists.then_some(REFERENCE));
-            self.change(reference.state_key(), before.as_ref(), after.as_ref())?;
-        }
-        Ok(self.index)
-    }
-
-    /// Writes nodes in the order of their keys, which start with the length of the path.
-    fn change_nodes(&mut self, owner: Option<&B256>, nodes: &[NodeChange]) -> Result<(), StorageError> {
-        let mut nodes = Vec::from_iter(nodes);
-        nodes.sort_by_key(|node| node.path.len());
-        nodes.into_iter().try_for_each(|node| self.change_node(owner, node))
-    }
-
-    fn change_node(&mut self, owner: Option<&B256>, node: &NodeChange) -> Result<(), StorageError> {
-        let [before, after] = [&node.before, &node.after].map(|rlp| rlp.as_ref().map(|rlp| &rlp[..]));
-        let patch = match (before, after, node.hash) {
-            (Some(before), Some(after), Some(hash)) if !hash[0].is_multiple_of(VERSIONS_PER_FULL_NODE) => {
-                patch::encode(before, after)
-            }
-            _ => None,
-        };
-        self.change(StateKey::Node(owner, &node.path), patch.as_deref().or(before).as_ref(), after.as_ref())
-    }
-
-    fn change<T: AsRef<[u8]>>(
-        &mut self,
-        key: StateKey<'_>,
-        before: Option<&T>,
-        after: Option<&T>,
-    ) -> Result<(), StorageError> {
-        let start = self.index.len();
-        key.push_with_kind(&mut self.index);
-        let end = self.index.len();
-        self.batch.set(key.column(), &self.index[start.saturating_add(1)..], after)?;
-
-        self.index.extend_from_slice(&self.number.to_be_bytes());
-        self.batch.put(Column::History, &self.index[start..], before.map_or(&[], |before| before.as_ref()))?;
-        self.index.truncate(end);
-        Ok(())
-    }
 }
 
 /// Adds to `batch` the writes that revert the state from block `number` to its parent.
@@ -316,7 +224,8 @@ fn corrupt_index() -> StorageError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloy_primitives::Address;
+    use crate::codec::key::StateKey;
+    use alloy_primitives::{Address, B256, U256};
     use alloy_trie::Nibbles;
 
     #[test]

@@ -64,6 +64,7 @@ mod directory;
 mod durable_head;
 mod error;
 mod genesis;
+mod group;
 mod history;
 mod holds;
 mod log_index;

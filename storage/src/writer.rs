@@ -11,7 +11,7 @@
 //! writes only the final value of each key as its current record. Until then, reads are served from the layers.
 use crate::{
     RecoveredBlock, StateUpdate, StorageError, batch::DatabaseBatch, codec::key::block_key, codec::meta,
-    columns::Column, directory::Store, history, old_blocks,
+    columns::Column, directory::Store, group::write_group, history, old_blocks,
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::{
@@ -270,7 +270,7 @@ fn write(store: &Store, group: &[Arc<StateUpdate>], prune_from: &mut u64) -> Res
     let _moving = store.options.blocks_kept.map(|_| store.moving_first_block.lock());
     old_blocks::prune_incrementally(store, &mut batch, group.len() as u64)?;
     // Write after pruning, so that a blob that is freed and stored again in this batch survives.
-    history::write_updates(&mut batch, group)?;
+    write_group(&mut batch, group)?;
 
     store.writing_to.store(number, Ordering::SeqCst);
     batch.merge();
