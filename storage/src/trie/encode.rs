@@ -1,6 +1,6 @@
 //! Encodes trie nodes into a reusable buffer.
 use super::node::HASHED_RLP_BYTES_MIN;
-use alloy_primitives::keccak256;
+use alloy_primitives::keccak256_uncached;
 use alloy_rlp::{EMPTY_STRING_CODE, Encodable, Header, length_of_length};
 use alloy_trie::{Nibbles, nodes::RlpNode};
 
@@ -37,10 +37,11 @@ pub(super) fn branch(out: &mut Vec<u8>, children: &[&[u8]; 16], value: &[u8]) {
 /// Returns the reference that a parent stores for a node: its hash, or the node itself if it is short. The root is
 /// always hashed.
 pub(super) fn reference(rlp: &[u8], is_root: bool) -> RlpNode {
-    if is_root && rlp.len() < HASHED_RLP_BYTES_MIN {
-        return RlpNode::word_rlp(&keccak256(rlp));
+    if rlp.len() < HASHED_RLP_BYTES_MIN && !is_root {
+        return RlpNode::from_rlp(rlp);
     }
-    RlpNode::from_rlp(rlp)
+    // A new node is never in the global cache of hashes, and would only evict the hash of a slot's key.
+    RlpNode::word_rlp(&keccak256_uncached(rlp))
 }
 
 fn list_header(out: &mut Vec<u8>, payload_length: usize) {

@@ -4,7 +4,7 @@ use super::{
     node::{TrieNode, reference_hash},
 };
 use crate::StorageError;
-use alloy_primitives::{B256, Bytes, keccak256};
+use alloy_primitives::{B256, Bytes, keccak256_uncached};
 use alloy_trie::{Nibbles, nodes::RlpNode};
 
 /// The stored nodes of one trie.
@@ -46,7 +46,7 @@ impl<'a> NodeSource<'a> {
         let Some(rlp) = self.reader.node(self.owner, at)? else {
             return Err(self.corrupt(at, &format!("is missing: its parent references {hash}")));
         };
-        let found = keccak256(&rlp);
+        let found = keccak256_uncached(&rlp);
         if found != *hash {
             return Err(self.corrupt(at, &format!("has hash {found}, but its parent references {hash}")));
         }

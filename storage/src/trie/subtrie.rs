@@ -7,7 +7,7 @@ use super::{
     source::{NodeRlp, NodeSource},
 };
 use crate::StorageError;
-use alloy_primitives::{Bytes, keccak256};
+use alloy_primitives::{Bytes, keccak256_uncached};
 use alloy_trie::{Nibbles, nodes::RlpNode};
 use rayon::prelude::*;
 use std::borrow::Cow;
@@ -96,7 +96,7 @@ impl<'s> TrieEditor<'s> {
         }
         if let Some(known) = only_known(changes) {
             encode::leaf(&mut self.rlp, &known.path, at.len(), known.before);
-            if keccak256(&self.rlp) == *hash {
+            if keccak256_uncached(&self.rlp) == *hash {
                 return Ok(NodeRlp::Stored(Bytes::copy_from_slice(&self.rlp)));
             }
         }
