@@ -81,7 +81,12 @@ pub fn instance_id_with<S: AsRef<str>>(fleet_id: &str, values: &[(S, S)], limits
 
 /// Returns the 32-byte on-chain identifier of an instance.
 pub fn instance_name(fleet: B256, id: &str) -> B256 {
-    keccak256((fleet, id).abi_encode_params())
+    keccak256(instance_preimage(fleet, id))
+}
+
+/// Returns the bytes whose hash is the [`instance_name`].
+pub fn instance_preimage(fleet: B256, id: &str) -> Vec<u8> {
+    (fleet, id).abi_encode_params()
 }
 
 /// Returns the Thing Description of the instance with the given ID and values. Values are escaped, so that they

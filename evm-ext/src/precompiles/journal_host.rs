@@ -1,4 +1,5 @@
 //! [`JournalHost`]: the host for precompile calls inside a transaction. It charges gas, and a revert undoes its writes.
+use super::key_memo::KeyHasher;
 use crate::{context::PervadeContext, state::StateError};
 use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY, Log, LogData, U256};
 use pervade_attestation::SignatureCache;
@@ -23,12 +24,14 @@ pub(super) struct JournalHost<'a, R: StateReader> {
     is_protocol: bool,
     /// The additional gas that the caller could need in another second.
     headroom: u64,
+    keys: KeyHasher,
 }
 
 impl<'a, R: StateReader> JournalHost<'a, R> {
     pub(super) fn new(context: &'a mut PervadeContext<R>, gas_limit: u64, is_top_level: bool) -> Self {
         Self {
             prices: &context.chain.rules.gas,
+            keys: KeyHasher::for_state(&context.journaled_state.database),
             context,
             gas: Gas::new(gas_limit),
             is_top_level,
@@ -121,6 +124,10 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
     fn signature_cache(&self) -> Option<&dyn SignatureCache> {
         let cache: &dyn SignatureCache = self.context.journaled_state.database.signatures.as_deref()?;
         Some(cache)
+    }
+
+    fn hash_key(&mut self, preimage: &[u8]) -> B256 {
+        self.keys.hash(preimage)
     }
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {

@@ -6,6 +6,7 @@
 //! ```
 mod error;
 mod journal_host;
+mod key_memo;
 mod provider;
 mod state_host;
 

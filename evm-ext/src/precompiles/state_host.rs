@@ -1,6 +1,6 @@
 //! [`StateHost`]: the host for protocol steps between transactions and for queries outside of execution. It charges no
 //! gas and writes directly to the block's state. Its work only counts toward the limits of an RPC request.
-use super::state_error;
+use super::{key_memo::KeyHasher, state_error};
 use crate::{
     call::STEP_GAS,
     state::{BlockState, StateError},
@@ -19,13 +19,14 @@ const LOADS_MAX: u64 = 1 << 20;
 pub(crate) struct StateHost<'a, R> {
     state: &'a mut BlockState<R>,
     loads_left: u64,
+    keys: KeyHasher,
     /// Whether logs are discarded. Otherwise, emitting one is an error, because there is no receipt to store it in.
     pub(crate) drop_logs: bool,
 }
 
 impl<'a, R: StateReader> StateHost<'a, R> {
     pub(crate) fn new(state: &'a mut BlockState<R>) -> Self {
-        Self { state, loads_left: LOADS_MAX, drop_logs: false }
+        Self { keys: KeyHasher::for_state(state), state, loads_left: LOADS_MAX, drop_logs: false }
     }
 }
 
@@ -102,6 +103,10 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
 
     fn attach_gas(&mut self) -> Result<(), PrecompileError> {
         Ok(())
+    }
+
+    fn hash_key(&mut self, preimage: &[u8]) -> B256 {
+        self.keys.hash(preimage)
     }
 
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {

@@ -279,9 +279,24 @@ impl<'a> Frame<'a> {
 
     /// Computes a Keccak-256 hash and charges for it.
     pub fn keccak(&mut self, bytes: &[u8]) -> Result<B256, PrecompileError> {
-        self.charge(self.rules().gas.keccak)?;
-        self.charge_words(bytes.len(), self.rules().gas.keccak_word)?;
+        self.charge_keccak(bytes.len())?;
         Ok(keccak256(bytes))
+    }
+
+    /// Like [`Self::keccak`], for a hash that locates state and that the host may therefore remember.
+    pub(crate) fn key(&mut self, preimage: &[u8]) -> Result<B256, PrecompileError> {
+        self.charge_keccak(preimage.len())?;
+        Ok(self.prepaid_key(preimage))
+    }
+
+    /// Like [`Self::key`], for a caller that has charged for the hash.
+    pub(crate) fn prepaid_key(&mut self, preimage: &[u8]) -> B256 {
+        self.host.hash_key(preimage)
+    }
+
+    fn charge_keccak(&mut self, bytes: usize) -> Result<(), PrecompileError> {
+        self.charge(self.rules().gas.keccak)?;
+        self.charge_words(bytes, self.rules().gas.keccak_word)
     }
 
     /// Returns the slot of a mapping's value.
@@ -292,7 +307,7 @@ impl<'a> Frame<'a> {
         let (left, right) = preimage.split_at_mut(32);
         left.copy_from_slice(key.as_slice());
         right.copy_from_slice(&slot.to_be_bytes::<32>());
-        Ok(word(self.keccak(&preimage)?))
+        Ok(word(self.key(&preimage)?))
     }
 
     /// Returns the slot of a mapping's value for a numeric key.
@@ -307,7 +322,7 @@ impl<'a> Frame<'a> {
 
     /// Returns the slot of the first element of a dynamic array, or of the first word of a long `bytes` value.
     pub fn elements(&mut self, slot: U256) -> Result<U256, PrecompileError> {
-        Ok(word(self.keccak(&slot.to_be_bytes::<32>())?))
+        Ok(word(self.key(&slot.to_be_bytes::<32>())?))
     }
 
     /// Reads a `bytes` or `string` value. For blobs, see [`Self::load_value`].

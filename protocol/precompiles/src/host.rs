@@ -1,6 +1,6 @@
 //! [`PrecompileHost`]: the interface between a precompile and the EVM.
 use super::PrecompileError;
-use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
 use pervade_attestation::SignatureCache;
 
 /// The gas, storage, balances, logs and blobs that a precompile can access. Every method charges its gas before it does
@@ -32,6 +32,10 @@ pub trait PrecompileHost {
     /// Returns the cache of devices' keys and signatures, if the host has one. The call cannot observe it.
     fn signature_cache(&self) -> Option<&dyn SignatureCache> {
         None
+    }
+    /// Returns the Keccak-256 hash of a key that later calls are likely to hash again. It charges nothing.
+    fn hash_key(&mut self, preimage: &[u8]) -> B256 {
+        keccak256(preimage)
     }
     /// Reads a storage slot of a precompile's account.
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError>;

@@ -58,7 +58,7 @@ impl<'a> LatestValues<'a> {
         key: LatestKey,
         properties: &'a [Property],
     ) -> Result<Self, PrecompileError> {
-        let hash = frame.keccak([key.source.0, key.subject.0, key.model.0].as_flattened())?;
+        let hash = frame.key([key.source.0, key.subject.0, key.model.0].as_flattened())?;
         let slot = offset(frame.mapping(LATEST, hash)?, key.generation.saturating_mul(GENERATION_SLOTS));
         Ok(Self { slot, properties })
     }

@@ -6,7 +6,7 @@
 //! the records of meters, whose signatures only their mappings can find.
 use super::{
     IThings, Result,
-    ingest::SignedQueue,
+    ingest::{SignedQueue, name_of},
     messages::Claim,
     recorder::{Content, NotAccepted, Recorder},
     signatures::key_type,
@@ -92,7 +92,7 @@ pub fn expected_signatures(
     let mut expected = Vec::new();
     for entry in entries {
         let Some(signed) = entry.signed.filter(|signed| !signed.signature.is_empty()) else { continue };
-        let name = entry.device.thing();
+        let name = name_of(frame, &entry.device)?;
         let content = Content { name, mapping: entry.mapping, time_ms: entry.time_ms, payload: &entry.payload };
         let checked = content
             .check(frame)

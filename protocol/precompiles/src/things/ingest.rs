@@ -37,6 +37,7 @@ use pervade_chainspec::params::THINGS_ADDRESS;
 use pervade_contracts::{
     BatchConfirmation,
     batch::{Batch, BatchFault, CONFIRMATION_BYTES, Device, Entry, Signed, Stream},
+    fleet::instance_preimage,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -171,6 +172,17 @@ fn charge_hash(frame: &mut Frame<'_>, bytes: usize) -> Result<()> {
     frame.charge_words(bytes, frame.rules().gas.keccak_word)
 }
 
+/// Charges for and returns [`Device::thing`].
+pub(super) fn name_of(frame: &mut Frame<'_>, device: &Device) -> Result<B256> {
+    match device {
+        Device::Thing(name) => Ok(*name),
+        Device::Instance { fleet, id, .. } => {
+            charge_hash(frame, id.len())?;
+            Ok(frame.prepaid_key(&instance_preimage(*fleet, id)))
+        }
+    }
+}
+
 fn stream_id(frame: &mut Frame<'_>, stream: &Stream) -> Result<B256> {
     charge_hash(frame, stream.gateways.len().saturating_mul(B256::len_bytes()))?;
     Ok(stream.id())
@@ -216,10 +228,7 @@ struct Entries<'a> {
 impl Entries<'_> {
     /// Publishes or rejects an entry, and returns the owner of its thing if it was accepted.
     fn publish(&mut self, frame: &mut Frame<'_>, entry: &Entry, index: u16) -> Result<Option<Address>> {
-        if let Device::Instance { id, .. } = &entry.device {
-            charge_hash(frame, id.len())?;
-        }
-        let thing = entry.device.thing();
+        let thing = name_of(frame, &entry.device)?;
         let sequence = entry.signed.as_ref().map_or(0, |signed| signed.sequence);
         match self.accept(frame, thing, entry) {
             Ok(owner) => Ok(Some(owner)),

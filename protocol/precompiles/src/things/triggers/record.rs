@@ -267,7 +267,7 @@ impl Trigger {
     }
 
     pub(super) fn subject_key(frame: &mut Frame<'_>, thing: B256, subject: B256) -> Result<U256> {
-        Ok(SUBJECT_KEY.get(word(frame.keccak([thing.0, subject.0].as_flattened())?)))
+        Ok(SUBJECT_KEY.get(word(frame.key([thing.0, subject.0].as_flattened())?)))
     }
 
     /// Returns the first slot of the state for a [`Self::subject_key`].
