@@ -130,6 +130,13 @@ impl<R: StateReader> PrecompileHost for JournalHost<'_, R> {
         self.keys.hash(preimage)
     }
 
+    fn reserve_slots(&mut self, account: Address, slots: usize) {
+        // Loading the account would make it warm.
+        if let Some(loaded) = self.context.journaled_state.inner.state.get_mut(&account) {
+            loaded.storage.reserve(slots);
+        }
+    }
+
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
         let journal = self.context.journal_mut();
         journal.load_account(account).map_err(PrecompileError::from)?;

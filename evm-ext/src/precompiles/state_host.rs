@@ -11,7 +11,6 @@ use pervade_chainspec::ChainSpec;
 use pervade_contracts::IPrecompile;
 use pervade_precompiles::{Frame, PrecompileCall, PrecompileError, PrecompileHost};
 use pervade_storage::{StateReader, StorageError};
-use revm::Database;
 
 /// The maximum number of slots that one protocol step may read, which is ten times what a full block needs.
 const LOADS_MAX: u64 = 1 << 20;
@@ -114,7 +113,7 @@ impl<R: StateReader> PrecompileHost for StateHost<'_, R> {
         let left = self.loads_left.checked_sub(1);
         self.loads_left =
             left.ok_or_else(|| PrecompileError::internal("a step of the protocol reads too much state"))?;
-        Ok(self.state.storage(account, slot)?)
+        Ok(self.state.slot(account, slot)?)
     }
 
     fn store(&mut self, account: Address, slot: U256, value: U256) -> Result<(), PrecompileError> {

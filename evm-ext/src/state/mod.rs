@@ -22,6 +22,10 @@ use revm::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
+/// The number of a precompile's slots beyond which those that a transaction only reads are not cached. The first ones
+/// include what all calls share. The rest belong to devices, which seldom appear twice in a block.
+const PRECOMPILE_READS_MAX: usize = 256;
+
 /// A failure to read the state during execution.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
@@ -166,16 +170,38 @@ impl<R: StateReader> BlockState<R> {
             account.slots.clear();
         }
         for (slot, value) in slots {
-            self.storage(address, *slot)?;
+            self.slot(address, *slot)?;
             let account = self.cached(address)?;
             account.slots.entry(*slot).or_insert(CachedSlot { parent: U256::ZERO, value: *value }).value = *value;
         }
         Ok(())
     }
 
+    /// Reads a slot outside of a transaction, and caches it.
+    pub(crate) fn slot(&mut self, address: Address, slot: U256) -> Result<U256, StateError> {
+        self.read_slot(address, slot, usize::MAX)
+    }
+
+    /// Reads a slot, and caches it if its account has fewer than `cached_max` cached slots.
+    fn read_slot(&mut self, address: Address, slot: U256, cached_max: usize) -> Result<U256, StateError> {
+        let account = cached(&mut self.accounts, &self.reader, address)?;
+        if let Some(known) = account.slots.get(&slot) {
+            return Ok(known.value);
+        }
+        if account.storage_cleared {
+            return Ok(U256::ZERO);
+        }
+
+        let value = self.reader.storage(&address, &slot)?;
+        if account.slots.len() < cached_max {
+            account.slots.insert(slot, CachedSlot { parent: value, value });
+        }
+        Ok(value)
+    }
+
     /// Writes a slot outside of a transaction, for protocol steps. The account must exist.
     pub fn set_slot(&mut self, address: Address, slot: U256, value: U256) -> Result<(), StateError> {
-        let parent = self.storage(address, slot)?;
+        let parent = self.slot(address, slot)?;
         self.commit_content(address, value);
         let account = self.cached(address)?;
         account.slots.entry(slot).or_insert(CachedSlot { parent, value }).value = value;
@@ -317,16 +343,8 @@ impl<R: StateReader> Database for BlockState<R> {
     }
 
     fn storage(&mut self, address: Address, slot: U256) -> Result<U256, StateError> {
-        let account = cached(&mut self.accounts, &self.reader, address)?;
-        match account.slots.entry(slot) {
-            Entry::Occupied(entry) => Ok(entry.get().value),
-            Entry::Vacant(_) if account.storage_cleared => Ok(U256::ZERO),
-            Entry::Vacant(entry) => {
-                let value = self.reader.storage(&address, &slot)?;
-                entry.insert(CachedSlot { parent: value, value });
-                Ok(value)
-            }
-        }
+        let cached_max = if PRECOMPILE_ADDRESSES.contains(&address) { PRECOMPILE_READS_MAX } else { usize::MAX };
+        self.read_slot(address, slot, cached_max)
     }
 
     fn block_hash(&mut self, number: u64) -> Result<B256, StateError> {
@@ -366,8 +384,9 @@ impl<R: StateReader> DatabaseCommit for BlockState<R> {
                     if may_reference_blob && let Some(content) = self.pending_blobs.get(&blob_hash) {
                         self.content.insert(blob_hash, content.clone());
                     }
-                    let cached_slot =
-                        cached.slots.entry(slot).or_insert(CachedSlot { parent: U256::ZERO, value: U256::ZERO });
+                    // No earlier transaction has written a slot that is not cached.
+                    let parent = value.original_value;
+                    let cached_slot = cached.slots.entry(slot).or_insert(CachedSlot { parent, value: parent });
                     cached_slot.value = value.present_value;
                 }
             }

@@ -229,6 +229,11 @@ impl<'a> Frame<'a> {
         self.host.signature_cache()
     }
 
+    /// Calls [`PrecompileHost::reserve_slots`].
+    pub(crate) fn reserve_slots(&mut self, account: Address, slots: usize) {
+        self.host.reserve_slots(account, slots);
+    }
+
     /// Reads a storage slot of a precompile's account.
     pub fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError> {
         self.host.load(account, slot)

@@ -37,6 +37,8 @@ pub trait PrecompileHost {
     fn hash_key(&mut self, preimage: &[u8]) -> B256 {
         keccak256(preimage)
     }
+    /// Announces that the call may access `slots` more slots of an account. The call cannot observe the effect.
+    fn reserve_slots(&mut self, _account: Address, _slots: usize) {}
     /// Reads a storage slot of a precompile's account.
     fn load(&mut self, account: Address, slot: U256) -> Result<U256, PrecompileError>;
     /// Writes a storage slot of a precompile's account.

@@ -133,6 +133,9 @@ fn publish_entries(frame: &mut Frame<'_>, batch: &Batch, refunds: &mut Refunds, 
     let mut entries = Entries { stream: &batch.stream, recorder: Recorder::new(inbox), enrollments: BTreeMap::new() };
     let mut accepted = U256::ZERO;
     for (entry, index) in batch.entries.iter().zip(0u16..) {
+        if index == 1 {
+            entries.recorder.reserve(frame, batch.entries.len().saturating_sub(1), batch.is_signed());
+        }
         refunds.start_message(frame);
         let owner = entries.publish(frame, entry, index)?;
         accepted.set_bit(index.into(), owner.is_some());

@@ -12,7 +12,7 @@ use crate::{
 };
 use alloy_primitives::{B256, U256};
 use alloy_sol_types::SolError;
-use pervade_chainspec::params::THINGS_ADDRESS;
+use pervade_chainspec::params::{SEMANTICS_ADDRESS, THINGS_ADDRESS};
 use pervade_contracts::{
     IPrecompile::{Limit, LimitExceeded},
     OFFLINE_MAPPING,
@@ -152,6 +152,17 @@ impl<'a> Recorder<'a> {
             keys: BTreeMap::new(),
             domain_separator: None,
             signers: Vec::new(),
+        }
+    }
+
+    /// Makes room for `messages` more messages that are like the first one, so that no table has to grow for them.
+    pub(super) fn reserve(&mut self, frame: &mut Frame<'_>, messages: usize, are_signed: bool) {
+        // A message reads its thing and usually the state of a trigger. A signed one also reads its key and number.
+        let slots_each = if are_signed { 5 } else { 2 };
+        frame.reserve_slots(THINGS_ADDRESS, messages.saturating_mul(slots_each));
+        frame.reserve_slots(SEMANTICS_ADDRESS, messages);
+        if !self.inbox.is_empty() {
+            self.inbox.reserve(messages);
         }
     }
 

@@ -175,7 +175,8 @@ impl Evaluation {
                         Entry::Occupied(entry) => entry.into_mut(),
                         Entry::Vacant(entry) => entry.insert(self.load_job(frame, member.id)?),
                     };
-                    job.messages.extend(&messages);
+                    // Building a map from sorted entries needs no search for each.
+                    job.messages.append(&mut BTreeMap::from_iter(messages.iter().copied()));
                     self.reserved = self.reserved.saturating_add(frame.rules().gas.trigger_list);
                     self.bills.add(
                         frame,

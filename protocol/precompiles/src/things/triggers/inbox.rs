@@ -36,7 +36,7 @@ pub(super) struct Message {
     pub(super) readings: Vec<Reading>,
     observations: Vec<Observation>,
     /// The result of [`Self::as_reading`].
-    whole: OnceCell<Reading>,
+    whole: OnceCell<Box<Reading>>,
 }
 
 /// The accepted messages of things that have triggers.
@@ -60,7 +60,12 @@ impl Inbox {
         });
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// Makes room for `messages` more messages.
+    pub(in crate::things) fn reserve(&mut self, messages: usize) {
+        self.0.reserve(messages);
+    }
+
+    pub(in crate::things) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
@@ -96,12 +101,12 @@ impl Inbox {
         Ok(Some(true))
     }
 
-    /// Returns the messages for each list of triggers, keyed by their position in the call.
-    pub(super) fn by_list(&self) -> BTreeMap<Watched, BTreeMap<usize, &Message>> {
-        let mut lists = BTreeMap::<_, BTreeMap<_, _>>::new();
+    /// Returns the messages for each list of triggers, in order and with their positions in the call.
+    pub(super) fn by_list(&self) -> BTreeMap<Watched, Vec<(usize, &Message)>> {
+        let mut lists = BTreeMap::<_, Vec<_>>::new();
         for (position, message) in self.0.iter().enumerate() {
             for list in lists_of(&message.header) {
-                lists.entry(list).or_default().insert(position, message);
+                lists.entry(list).or_default().push((position, message));
             }
         }
         lists
@@ -159,7 +164,7 @@ impl Message {
 
     /// Returns the reading that stands for the whole message.
     pub(super) fn as_reading(&self) -> Reading {
-        *self.whole.get_or_init(|| Reading::of_all(self.header.name, self.header.time_ms, &self.readings))
+        **self.whole.get_or_init(|| Box::new(Reading::of_all(self.header.name, self.header.time_ms, &self.readings)))
     }
 
     /// Returns the message as a contract receives it with this firing.
