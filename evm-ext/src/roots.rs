@@ -1,8 +1,8 @@
 //! Computes a block's trie roots and logs bloom in parallel, encoding each item only once.
-use alloy_consensus::{EMPTY_ROOT_HASH, TxReceipt};
+use alloy_consensus::{EMPTY_ROOT_HASH, Eip2718EncodableReceipt, TxReceipt};
 use alloy_eips::{Encodable2718, eip4895::Withdrawal};
 use alloy_primitives::{B256, Bloom};
-use alloy_trie::root::{ordered_trie_root, ordered_trie_root_encoded};
+use alloy_trie::root::{ordered_trie_root, ordered_trie_root_encoded, ordered_trie_root_with_encoder};
 use pervade_storage::{Receipt, Transaction};
 use rayon::prelude::*;
 
@@ -38,23 +38,21 @@ pub(crate) fn receipts_root(receipts: &[Receipt]) -> (B256, Bloom) {
     if receipts.is_empty() {
         return (EMPTY_ROOT_HASH, Bloom::ZERO);
     }
-    let encoded: Vec<(Vec<u8>, Bloom)> = receipts
-        .par_iter()
-        .with_min_len(ITEMS_PER_TASK)
-        .map(|receipt| {
-            let with_bloom = receipt.with_bloom_ref();
-            (with_bloom.encoded_2718(), with_bloom.logs_bloom)
-        })
-        .collect();
+    let with_blooms: Vec<(&Receipt, Bloom)> =
+        receipts.par_iter().with_min_len(ITEMS_PER_TASK).map(|receipt| (receipt, receipt.bloom())).collect();
     let mut bloom = Bloom::ZERO;
-    let mut bytes = Vec::with_capacity(encoded.len());
-    for (item, (receipt_bytes, receipt_bloom)) in receipts.iter().zip(encoded) {
-        if !item.logs.is_empty() {
-            bloom |= receipt_bloom;
+    for (receipt, receipt_bloom) in &with_blooms {
+        if !receipt.logs.is_empty() {
+            bloom.accrue_bloom(receipt_bloom);
         }
-        bytes.push(receipt_bytes);
     }
-    (ordered_trie_root_encoded(&bytes), bloom)
+
+    // All receipts pass through one buffer. Fresh memory for each would cost more than encoding them.
+    let root = ordered_trie_root_with_encoder(&with_blooms, |(receipt, bloom), buffer| {
+        buffer.reserve(receipt.eip2718_encoded_length_with_bloom(bloom));
+        receipt.eip2718_encode_with_bloom(bloom, buffer);
+    });
+    (root, bloom)
 }
 
 /// Returns the root of the withdrawals trie (EIP-4895).
