@@ -4,7 +4,7 @@ use super::{
     prices::words,
     slots::{INLINE_BYTES_MAX, STORED_BYTES_MAX, left_aligned, long_words, offset, stored_head, stored_length, word},
 };
-use alloy_primitives::{Address, B256, Bytes, U256, keccak256};
+use alloy_primitives::{Address, B256, Bytes, LogData, U256, keccak256};
 use alloy_sol_types::{SolCall, SolEvent, abi::AbiDecoderConfig};
 use pervade_attestation::SignatureCache;
 use pervade_chainspec::PervadeConfig;
@@ -246,7 +246,12 @@ impl<'a> Frame<'a> {
 
     /// Emits an event from a precompile's account.
     pub fn emit<E: SolEvent>(&mut self, account: Address, event: &E) -> Result<(), PrecompileError> {
-        let (topics, data) = event.encode_log_data().split();
+        self.log(account, event.encode_log_data())
+    }
+
+    /// Emits an encoded event from a precompile's account.
+    pub(crate) fn log(&mut self, account: Address, log: LogData) -> Result<(), PrecompileError> {
+        let (topics, data) = log.split();
         self.host.log(account, topics, data)
     }
 

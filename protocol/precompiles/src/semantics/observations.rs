@@ -120,7 +120,7 @@ pub(super) fn emit_all(
             let value = ISemantics::Value { property, kind: kind_to_abi(kind), number, exponent, unit };
             event.push_value(value, || Bytes::copy_from_slice(data));
         }
-        frame.emit(SEMANTICS_ADDRESS, &event)?;
+        frame.log(SEMANTICS_ADDRESS, event.to_log_data())?;
     }
     for ValueRejected { property, reason, .. } in &decoded.rejected {
         let reason = match revert(reason.clone()) {
