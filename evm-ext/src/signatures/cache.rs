@@ -1,5 +1,5 @@
 //! [`DeviceSignatures`]: the verdicts on recent signatures of devices, and their parsed keys.
-use alloy_primitives::{B256, Keccak256};
+use alloy_primitives::B256;
 use hashlink::LruCache;
 use parking_lot::Mutex;
 use pervade_attestation::{AttestationError, KeyType, PublicKey, SignatureCache};
@@ -10,7 +10,7 @@ use std::sync::{
 
 /// The number of cached verdicts, which take 5 MiB. That is more than a block at the default gas limit can pay for.
 const VERDICTS_MAX: usize = 65_536;
-/// The number of cached keys, which take 10 MiB. A larger fleet has its keys parsed once per message, by the thread pool.
+/// The number of cached keys, which take 12 MiB. A larger fleet has its keys parsed once per message, by the thread pool.
 const KEYS_MAX: usize = 32_768;
 
 static SHARED: OnceLock<Arc<DeviceSignatures>> = OnceLock::new();
@@ -18,8 +18,8 @@ static SHARED: OnceLock<Arc<DeviceSignatures>> = OnceLock::new();
 /// An LRU cache of verdicts and keys. No lock is held during a verification.
 pub struct DeviceSignatures {
     verdicts: Mutex<LruCache<B256, bool>>,
-    /// The valid keys, by the hash of their type and bytes.
-    keys: Mutex<LruCache<B256, PublicKey>>,
+    /// The valid keys, by their type and bytes.
+    keys: Mutex<LruCache<Vec<u8>, PublicKey>>,
     verifications: AtomicU64,
 }
 
@@ -63,10 +63,7 @@ impl SignatureCache for DeviceSignatures {
     }
 
     fn key(&self, key_type: KeyType, bytes: &[u8]) -> Result<PublicKey, AttestationError> {
-        let mut hasher = Keccak256::new();
-        hasher.update([key_type as u8]);
-        hasher.update(bytes);
-        let id = hasher.finalize();
+        let id = [&[key_type as u8][..], bytes].concat();
         let known = self.keys.lock().get(&id).cloned();
         if let Some(key) = known {
             return Ok(key);

@@ -222,7 +222,11 @@ impl PublicKey {
         meter: &mut dyn Meter,
     ) -> Result<(), AttestationError> {
         meter.spend(Work::Signature(self.key_type()))?;
-        self.check(Scheme::Digest, digest, signature, meter, &|| match &self.point {
+        self.check(Scheme::Digest, digest, signature, meter, &|| self.accepts_digest(digest, signature))
+    }
+
+    fn accepts_digest(&self, digest: &[u8; 32], signature: &[u8]) -> bool {
+        match &self.point {
             Point::Secp256k1(key) => match signature.split_at_checked(SIGNATURE_BYTES) {
                 Some((compact, [])) => secp256k1_accepts(key, *digest, compact, SRange::Low),
                 Some((compact, [id])) => secp256k1_recovers(key, *digest, compact, *id),
@@ -230,7 +234,7 @@ impl PublicKey {
             },
             Point::P256(key) => p256_accepts(key, digest, signature),
             Point::Ed25519(key) => ed25519_accepts(key, digest, signature),
-        })
+        }
     }
 
     /// Fails unless `accepts` holds, which must depend only on this key and the other arguments.
@@ -266,14 +270,30 @@ impl PublicKey {
         signature: &[u8],
         meter: &mut dyn Meter,
     ) -> Result<(), AttestationError> {
+        self.verify_device_lazily(digest, &|| *digest, signature, meter)
+    }
+
+    /// Like [`Self::verify_device`], but computes the digest only if it is needed. A cache knows the verdict on a raw
+    /// signature by `content`, so equal contents must have equal digests, and a content of 32 bytes must be its own.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::verify_device`].
+    pub fn verify_device_lazily(
+        &self,
+        content: &[u8],
+        digest: &dyn Fn() -> [u8; 32],
+        signature: &[u8],
+        meter: &mut dyn Meter,
+    ) -> Result<(), AttestationError> {
         if self.meter_mapping.is_some() {
             return Err(AttestationError::Signature);
         }
         if matches!(signature.len(), 64 | 65) {
-            return self.verify_digest(digest, signature, meter);
+            meter.spend(Work::Signature(self.key_type()))?;
+            return self.check(Scheme::Digest, content, signature, meter, &|| self.accepts_digest(&digest(), signature));
         }
         let message = Sign1::parse(signature, meter)?;
-        if message.payload() != digest.as_slice() {
+        if message.payload() != digest().as_slice() {
             return Err(AttestationError::Signature);
         }
         message.verify(self, &[], meter)

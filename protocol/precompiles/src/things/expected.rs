@@ -9,18 +9,14 @@ use super::{
     ingest::{SignedQueue, name_of},
     messages::Claim,
     recorder::{Content, NotAccepted, Recorder},
-    signatures::key_type,
+    signatures::{MessageInDomain, key_type},
     triggers::Inbox,
 };
 use crate::{Frame, frame::decode, meter::price_of};
-use alloy_primitives::{Address, B256, Bytes};
+use alloy_primitives::{Address, Bytes};
 use alloy_sol_types::SolCall;
 use pervade_attestation::{AttestationLimits, Exhausted, KeyType, Meter, SignatureCache, Work};
-use pervade_contracts::{
-    DeviceMessage,
-    batch::{self, Batch, Entry},
-    digest_with,
-};
+use pervade_contracts::batch::{self, Batch, Entry};
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
 /// A transaction to the Things precompile.
@@ -38,8 +34,7 @@ pub struct PendingCall<'a> {
 pub struct ExpectedSignature {
     key_type: KeyType,
     key: Vec<u8>,
-    message: DeviceMessage,
-    domain_separator: B256,
+    message: MessageInDomain,
     signature: Bytes,
     limits: &'static AttestationLimits,
 }
@@ -48,8 +43,7 @@ impl ExpectedSignature {
     /// Verifies the signature as execution does, which leaves the key and the verdict in `cache`.
     pub fn verify_into(&self, cache: &dyn SignatureCache) {
         if let Ok(key) = cache.key(self.key_type, &self.key) {
-            let digest = digest_with(&self.message, self.domain_separator);
-            let _ = key.verify_device(&digest.0, &self.signature, &mut Unmetered { cache, limits: self.limits });
+            let _ = self.message.verify(&key, &self.signature, &mut Unmetered { cache, limits: self.limits });
         }
     }
 }
@@ -114,8 +108,7 @@ pub fn expected_signatures(
         expected.push(ExpectedSignature {
             key_type,
             key: thing.key_bytes(frame)?,
-            message,
-            domain_separator: recorder.domain_separator(frame),
+            message: MessageInDomain { message, domain_separator: recorder.domain_separator(frame) },
             signature: signed.signature,
             limits: &frame.rules().attestation,
         });

@@ -6,16 +6,17 @@ use super::{
     recorder::{Checked, Content, MessageIndex, NotAccepted, Origin, Recorder, RejectionCode},
     refunds::{Refunds, calldata_gas},
     sequences::SequenceNumber,
-    signatures::signed_by,
+    signatures::MessageInDomain,
     triggers::Inbox,
 };
 use crate::{
     Frame, PrecompileError,
     error::{check_limit, check_same_length},
+    meter::{GasMeter, verified},
 };
 use alloy_primitives::Address;
 use alloy_sol_types::SolValue;
-use pervade_contracts::{DeviceMessage, IPrecompile::Limit, digest_with, sequence::fingerprint};
+use pervade_contracts::{DeviceMessage, IPrecompile::Limit, sequence::fingerprint};
 
 pub(super) fn publish(
     frame: &mut Frame<'_>,
@@ -171,9 +172,9 @@ pub(super) fn accept_signed(
     let domain_separator = recorder.domain_separator(frame);
     let key = recorder.key_of(frame, &thing)?.ok_or_else(invalid_proof)?;
     frame.charge(frame.rules().gas.digest)?;
-    let digest = digest_with(&message, domain_separator);
+    let signed = MessageInDomain { message, domain_separator };
     let origin = Origin { key: key.hash, sequence };
-    if !signed_by(frame, &key.public, digest, signature)? {
+    if verified(signed.verify(&key.public, signature, &mut GasMeter(frame)))?.is_none() {
         return Err(invalid_proof());
     }
 

@@ -6,8 +6,8 @@ use crate::{
 };
 use alloy_primitives::{Address, B256};
 use alloy_sol_types::SolStruct;
-use pervade_attestation::{KeyType, PublicKey};
-use pervade_contracts::digest;
+use pervade_attestation::{AttestationError, KeyType, Meter, PublicKey};
+use pervade_contracts::{DeviceMessage, digest, digest_with};
 
 /// Charges for and returns the EIP-712 digest of a struct.
 pub(crate) fn digest_in<S: SolStruct>(frame: &mut Frame<'_>, signed: &S) -> Result<B256> {
@@ -31,6 +31,29 @@ pub(super) fn signed_by(frame: &mut Frame<'_>, key: &PublicKey, digest: B256, si
         return Ok(false);
     }
     Ok(verified(key.verify_device(&digest.0, signature, &mut GasMeter(frame)))?.is_some())
+}
+
+/// A device's message on one network.
+pub(super) struct MessageInDomain {
+    pub(super) message: DeviceMessage,
+    pub(super) domain_separator: B256,
+}
+
+impl MessageInDomain {
+    /// Verifies the signature of the message's digest. The digest is not computed if the meter's cache has the verdict.
+    pub(super) fn verify(
+        &self,
+        key: &PublicKey,
+        signature: &[u8],
+        meter: &mut dyn Meter,
+    ) -> std::result::Result<(), AttestationError> {
+        let DeviceMessage { thing, generation, sequence, observedAtMs: time, mappingId: mapping, payloadHash: payload } =
+            &self.message;
+        let hashes = [self.domain_separator.0, thing.0, mapping.0, payload.0];
+        let numbers = [*generation, *sequence, *time].map(u64::to_le_bytes);
+        let content = [hashes.as_flattened(), numbers.as_flattened()].concat();
+        key.verify_device_lazily(&content, &|| digest_with(&self.message, self.domain_separator).0, signature, meter)
+    }
 }
 
 /// Recovers the account that signed a digest. The signature is r, s and v, with a low s (EIP-2) and a v of 0, 1, 27 or
