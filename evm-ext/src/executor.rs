@@ -143,6 +143,7 @@ impl<'a, R: StateReader, I> BlockExecutor<'a, R, I> {
         mut state: BlockState<R>,
         inspector: I,
     ) -> Result<Self, StateError> {
+        state.executes_block = true;
         let forks = spec.forks_of(header, merged);
         let mut environment = environment(spec, &forks, header);
         let spec_id = environment.cfg.spec;

@@ -23,9 +23,9 @@ static SHARED: LazyLock<Mutex<KeyMemo>> = LazyLock::new(|| Mutex::new(KeyMemo::n
 pub(super) struct KeyHasher(Option<MutexGuard<'static, KeyMemo>>);
 
 impl KeyHasher {
-    /// Takes the memo unless it is in use. An RPC request never does, so that it cannot slow down a block.
+    /// Takes the memo unless it is in use. Queries and RPC requests never do, so that they cannot slow down a block.
     pub(super) fn for_state<R>(state: &BlockState<R>) -> Self {
-        Self(if state.limits.apply() { None } else { SHARED.try_lock() })
+        Self(if state.executes_block && !state.limits.apply() { SHARED.try_lock() } else { None })
     }
 
     /// Returns the Keccak-256 hash of `preimage`.

@@ -54,6 +54,8 @@ pub struct BlockState<R> {
     block_hashes: BTreeMap<u64, B256>,
     /// Whether state overrides have been applied.
     has_overrides: bool,
+    /// Whether a block is executed on this state, which is otherwise only queried.
+    pub(crate) executes_block: bool,
     /// The limits of the RPC request that executes on this state, if any.
     pub(crate) limits: RequestLimits,
     /// The cache in which the precompiles look up the signatures of devices.
@@ -88,6 +90,7 @@ impl<R: StateReader> BlockState<R> {
             content: BTreeMap::new(),
             block_hashes: BTreeMap::new(),
             has_overrides: false,
+            executes_block: false,
             limits: RequestLimits::default(),
             signatures: DeviceSignatures::shared(),
         }
