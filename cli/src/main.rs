@@ -37,7 +37,12 @@ fn configure_c_allocator() {
     }
 }
 
+/// The size of alloy's cache of hashes, at 128 bytes each. It fits into a core's cache. With the default of 16 MiB, a
+/// lookup takes about as long as a hash.
+const KECCAK_CACHE_ENTRIES: usize = 4_096;
+
 fn main() {
+    let _ = alloy_primitives::utils::init_keccak_cache(KECCAK_CACHE_ENTRIES);
     #[cfg(target_env = "gnu")]
     configure_c_allocator();
     exit::exit_on_broken_pipe();

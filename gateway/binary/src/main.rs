@@ -9,7 +9,7 @@ use std::{
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-/// The size of alloy's cache of hashes, at 128 bytes each. Its default takes 16 MiB, which only pays off in a node.
+/// The size of alloy's cache of hashes, at 128 bytes each. Its default takes 16 MiB.
 const KECCAK_CACHE_ENTRIES: usize = 1_024;
 
 #[derive(Parser)]
