@@ -192,3 +192,38 @@ fn hash_of_a_simulated_block_is_available() {
     state.set_block_hash(5, hash);
     assert_eq!([5, 6].map(|number| state.block_hash(number).unwrap()), [hash, B256::ZERO]);
 }
+
+#[test]
+fn changes_of_a_precompile_with_more_slots_than_are_cached_equal_a_model() {
+    const SLOTS: u64 = 2 * PRECOMPILE_READS_MAX as u64;
+    let parent_value = |slot: u64| slot % 3;
+    let mut parent = MemoryState::default().with(THINGS_ADDRESS, 1, 0, &[]);
+    for slot in 0..SLOTS {
+        parent = parent.with_slot(THINGS_ADDRESS, slot, parent_value(slot));
+    }
+    let mut state = BlockState::new(parent);
+    let mut model: Vec<u64> = (0..SLOTS).map(parent_value).collect();
+
+    // Each transaction reads one slot, and half of them write it. With three values, many restore the parent's.
+    let mut random = B256::with_last_byte(117);
+    for _ in 0..4 * SLOTS {
+        random = keccak256(random);
+        let index = usize::from(u16::from_be_bytes([random[0], random[1]])) % model.len();
+        let slot = U256::from(index);
+        let before = state.storage(THINGS_ADDRESS, slot).unwrap();
+        assert_eq!(before, U256::from(model[index]));
+        if random[2] < 128 {
+            model[index] = u64::from(random[3] % 3);
+        }
+        let mut account = Account::from(state.basic(THINGS_ADDRESS).unwrap().unwrap());
+        account.mark_touch();
+        let stored = account.storage.entry(slot).or_default();
+        stored.original_value = before;
+        stored.present_value = U256::from(model[index]);
+        state.commit(AddressMap::from_iter([(THINGS_ADDRESS, account)]));
+    }
+
+    let changed = (0..SLOTS).zip(model).filter(|&(slot, value)| value != parent_value(slot));
+    let expected: BTreeMap<U256, U256> = changed.map(|(slot, value)| (U256::from(slot), U256::from(value))).collect();
+    assert_eq!(state.changes().accounts[&THINGS_ADDRESS].storage, expected);
+}

@@ -290,7 +290,8 @@ impl PublicKey {
         }
         if matches!(signature.len(), 64 | 65) {
             meter.spend(Work::Signature(self.key_type()))?;
-            return self.check(Scheme::Digest, content, signature, meter, &|| self.accepts_digest(&digest(), signature));
+            return self
+                .check(Scheme::Digest, content, signature, meter, &|| self.accepts_digest(&digest(), signature));
         }
         let message = Sign1::parse(signature, meter)?;
         if message.payload() != digest().as_slice() {

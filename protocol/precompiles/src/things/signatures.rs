@@ -78,3 +78,71 @@ pub(crate) fn signer(frame: &mut Frame<'_>, digest: B256, signature: &[u8]) -> R
 pub(super) fn gateway_counts(frame: &mut Frame<'_>, gateway: Address) -> Result<bool> {
     Ok(!governance::is_expelled_gateway(frame, gateway, frame.call().block_number)?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::keccak256;
+    use ed25519_dalek::{Signer, SigningKey};
+    use parking_lot::Mutex;
+    use pervade_attestation::{Exhausted, SignatureCache, Work};
+    use std::collections::BTreeMap;
+
+    /// A free meter that remembers every verdict.
+    #[derive(Default)]
+    struct Verdicts(Mutex<BTreeMap<B256, bool>>);
+
+    impl SignatureCache for Verdicts {
+        fn verdict(&self, id: B256, verify: &dyn Fn() -> bool) -> bool {
+            *self.0.lock().entry(id).or_insert_with(verify)
+        }
+
+        fn key(&self, key_type: KeyType, bytes: &[u8]) -> std::result::Result<PublicKey, AttestationError> {
+            PublicKey::from_registered(key_type, bytes)
+        }
+    }
+
+    impl Meter for Verdicts {
+        fn spend(&mut self, _: Work) -> std::result::Result<(), Exhausted> {
+            Ok(())
+        }
+
+        fn cache(&self) -> Option<&dyn SignatureCache> {
+            Some(self)
+        }
+    }
+
+    fn message_of(fields: [B256; 7]) -> MessageInDomain {
+        let [domain_separator, thing, generation, sequence, time, mapping, payload] = fields;
+        let number = |field: B256| u64::from_be_bytes(*field.0.first_chunk().unwrap());
+        let message = DeviceMessage {
+            thing,
+            generation: number(generation),
+            sequence: number(sequence),
+            observedAtMs: number(time),
+            mappingId: mapping,
+            payloadHash: payload,
+        };
+        MessageInDomain { message, domain_separator }
+    }
+
+    #[test]
+    fn cached_verdict_holds_only_for_the_message_that_was_signed() {
+        let signer = SigningKey::from_bytes(&[7; 32]);
+        let key = PublicKey::from_raw(KeyType::Ed25519, signer.verifying_key().as_bytes()).unwrap();
+        let mut verdicts = Verdicts::default();
+        for seed in 0..4_u8 {
+            let fields = [0, 1, 2, 3, 4, 5, 6].map(|field: u8| keccak256([seed, field]));
+            let signed = message_of(fields);
+            let signature = signer.sign(digest_with(&signed.message, signed.domain_separator).as_slice()).to_bytes();
+            assert!(signed.verify(&key, &signature, &mut verdicts).is_ok(), "seed {seed}");
+
+            for field in 0..fields.len() {
+                let mut changed = fields;
+                changed[field] = keccak256(changed[field]);
+                let verdict = message_of(changed).verify(&key, &signature, &mut verdicts);
+                assert!(verdict.is_err(), "seed {seed}, field {field}");
+            }
+        }
+    }
+}
