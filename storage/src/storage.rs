@@ -24,7 +24,7 @@ use crate::{
     directory::Store,
     log_index::{self, LogIndex},
     maintenance::{ContentScrubber, IntegrityCheck, Pruner},
-    observations::{IndexUpdater, ObservationIndex, SkippedItems},
+    observations::{IndexUpdater, ObservationIndex, ObservationRecord, SkippedItems, for_each_message},
     records::Record,
     seal::Seals,
     snapshot::StateExport,
@@ -758,6 +758,19 @@ impl Storage {
     /// See [`Self::observations`].
     pub fn observation_rows(&self, query: &ObservationQuery) -> Result<RowPage, StorageError> {
         RowPage::read(ObservationIndex::new(self.store()), query)
+    }
+
+    /// Calls `each` in chain order with the block and the observations of every row in `blocks`, including repeats.
+    /// The work has no limit, but `each` can end it with an error.
+    ///
+    /// # Errors
+    /// Returns the error of `each`, or one of [`Self::observations`].
+    pub fn for_each_message<E: From<StorageError>>(
+        &self,
+        blocks: RangeInclusive<u64>,
+        each: impl FnMut(u64, &[ObservationRecord]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        for_each_message(ObservationIndex::new(self.store()), blocks, each)
     }
 
     /// Returns a page of the latest observations of the filter's first source: one for each subject and property.

@@ -118,56 +118,66 @@ pub(crate) struct BlockRow<'a> {
 
 /// Appends a compact integer.
 pub(crate) fn put_integer(bytes: &mut Vec<u8>, integer: u64) {
-    put_digits(bytes, &integer.to_be_bytes()[integer.leading_zeros() as usize / 8..]);
+    if integer < u64::from(LONG) {
+        bytes.push(integer as u8);
+        return;
+    }
+    // Appending eight bytes and dropping the excess avoids a call that copies a variable number of them.
+    let zeros = integer.leading_zeros() / 8;
+    bytes.push((LONG + 7).saturating_sub(zeros as u8));
+    bytes.extend_from_slice(&(integer << zeros.saturating_mul(8)).to_be_bytes());
+    bytes.truncate(bytes.len().saturating_sub(zeros as usize));
 }
 
-/// Appends a compact integer that is given as big-endian bytes without leading zeros.
-fn put_digits(bytes: &mut Vec<u8>, digits: &[u8]) {
-    match digits {
-        [] => bytes.push(0),
-        [small] if *small < LONG => bytes.push(*small),
-        digits => {
-            // An integer has 1 to 32 digits here.
-            bytes.push(LONG.saturating_add(digits.len().saturating_sub(1) as u8));
-            bytes.extend_from_slice(digits);
-        }
+/// Appends a number in two's complement as the compact integer of its zigzag form.
+fn put_number(bytes: &mut Vec<u8>, number: U256) {
+    let doubled = number.wrapping_shl(1);
+    let zigzag = if number.bit(255) { !doubled } else { doubled };
+    if let [small, 0, 0, 0] = zigzag.into_limbs() {
+        put_integer(bytes, small);
+        return;
     }
+    let zeros = zigzag.leading_zeros() / 8;
+    bytes.push((LONG + 31).saturating_sub(zeros as u8));
+    bytes.extend_from_slice(&zigzag.to_be_bytes::<32>()[zeros..]);
 }
 
 /// Encodes a sequence of compact integers.
 pub(crate) fn key(integers: &[u64]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(32);
-    integers.iter().for_each(|integer| put_integer(&mut bytes, *integer));
+    put_integers(&mut bytes, integers);
     bytes
 }
 
-/// Returns the key of a row in `observations`.
-pub(crate) fn row_key(name: u64, time_ms: u64, block: u64, index: u32) -> Vec<u8> {
+/// Appends a sequence of compact integers.
+pub(crate) fn put_integers(bytes: &mut Vec<u8>, integers: &[u64]) {
+    integers.iter().for_each(|integer| put_integer(bytes, *integer));
+}
+
+/// Returns the integers of a row's key in `observations`.
+pub(crate) fn row_key(name: u64, time_ms: u64, block: u64, index: u32) -> [u64; 5] {
     let bucket = bucket_of(time_ms);
-    key(&[bucket, name, time_ms.wrapping_sub(bucket_start(bucket)), block, index.into()])
+    [bucket, name, time_ms.wrapping_sub(bucket_start(bucket)), block, index.into()]
 }
 
 impl Row {
-    /// Encodes the body for storage under `name`, which is the row's source or subject.
-    pub(crate) fn encode(&self, name: u64) -> Vec<u8> {
+    /// Appends the body for storage under `name`, which is the row's source or subject.
+    pub(crate) fn encode(&self, name: u64, bytes: &mut Vec<u8>) {
         let partner = match (name == self.source, name == self.subject) {
             (true, true) => 0,
             (true, false) => self.subject << 1,
             (false, _) => self.source << 1 | 1,
         };
         let log = self.log.map_or(0, |log| u64::from(log).saturating_add(1));
-        let mut bytes = key(&[partner, self.transaction.into(), log]);
+        put_integers(bytes, &[partner, self.transaction.into(), log]);
         for Value { field, number, data } in &self.values {
-            put_integer(&mut bytes, field << 1 | u64::from(!data.is_empty()));
-            let doubled = number.wrapping_shl(1);
-            let zigzag = if number.bit(255) { !doubled } else { doubled };
-            put_digits(&mut bytes, &zigzag.to_be_bytes::<32>()[zigzag.leading_zeros() / 8..]);
+            put_integer(bytes, field << 1 | u64::from(!data.is_empty()));
+            put_number(bytes, *number);
             if !data.is_empty() {
-                put_integer(&mut bytes, data.len() as u64);
+                put_integer(bytes, data.len() as u64);
                 bytes.extend_from_slice(data);
             }
         }
-        bytes
     }
 
     /// Replaces this row with the one whose `body` is stored under `name`. Scans reuse one row to avoid allocations.
@@ -312,6 +322,12 @@ mod tests {
         Row { source: 5, subject: 6, time_ms: 0x0140_0102, transaction: 2, log: Some(300), values }
     }
 
+    fn body_of(row: &Row, name: u64) -> Vec<u8> {
+        let mut body = Vec::new();
+        row.encode(name, &mut body);
+        body
+    }
+
     fn field() -> Field {
         Field {
             origin: ObservationOrigin::Event,
@@ -332,9 +348,9 @@ mod tests {
     fn records_match_golden_bytes() {
         let row = row();
         for (name, golden) in [(5, "0c02e1012d02e110cc0501020708"), (6, "0b02e1012d02e110cc0501020708")] {
-            assert_eq!(hex::encode(row.encode(name)), golden);
+            assert_eq!(hex::encode(body_of(&row, name)), golden);
             let mut decoded = Row::default();
-            decoded.decode(name, row.time_ms, &row.encode(name)).unwrap();
+            decoded.decode(name, row.time_ms, &body_of(&row, name)).unwrap();
             assert_eq!(decoded, row);
         }
         let rows = [
@@ -357,7 +373,7 @@ mod tests {
     #[test]
     fn keys_match_golden_bytes() {
         assert_eq!(hex::encode(key(&[0, 223, 224, 256, u64::MAX])), "00dfe0e0e10100e7ffffffffffffffff");
-        assert_eq!(hex::encode(row_key(9, row().time_ms, 0x0304, 7)), "0509e10102e1030407");
+        assert_eq!(hex::encode(key(&row_key(9, row().time_ms, 0x0304, 7))), "0509e10102e1030407");
         assert_eq!((epoch_of(4_096), epoch_around(4_097)), (1, (4_096, 8_191)));
         let word = B256::repeat_byte(0xcc);
         assert_eq!(hex::encode(fleet_key(&word)), format!("04{}", "cc".repeat(32)));
@@ -368,7 +384,7 @@ mod tests {
 
     #[test]
     fn rejects_corrupt_records() {
-        let body = row().encode(5);
+        let body = body_of(&row(), 5);
         assert!(Row::default().decode(5, 0, &body[..body.len() - 1]).is_err());
         assert!(Row::default().decode(5, 0, &hex!("e8010000000000000000 00 00")).is_err(), "an integer of nine bytes");
         assert!(decode_block(&[5, 0, 8, 1]).is_err());
@@ -387,11 +403,26 @@ mod tests {
         }
 
         #[test]
+        fn numbers_have_their_shortest_encoding(limbs in any::<[u64; 4]>(), shift in 1usize..256) {
+            // The zigzag form of a number that is not negative is its double.
+            let number = U256::from_limbs(limbs) >> shift;
+            let digits = (number << 1usize).to_be_bytes_trimmed_vec();
+            let expected = match digits[..] {
+                [] => vec![0],
+                [small] if small < 224 => vec![small],
+                _ => [vec![223 + digits.len() as u8], digits.clone()].concat(),
+            };
+            let mut bytes = Vec::new();
+            put_number(&mut bytes, number);
+            prop_assert_eq!(bytes, expected);
+        }
+
+        #[test]
         fn any_number_round_trips(limbs in any::<[u64; 4]>(), shift in 0usize..256) {
             let mut row = row();
             row.values[0].number = U256::from_limbs(limbs).arithmetic_shr(shift);
             let mut decoded = Row::default();
-            decoded.decode(5, row.time_ms, &row.encode(5)).unwrap();
+            decoded.decode(5, row.time_ms, &body_of(&row, 5)).unwrap();
             prop_assert_eq!(decoded, row);
         }
     }

@@ -231,20 +231,29 @@ impl<'a> Dictionary<'a> {
 
     /// Restores the observation from which a value was made.
     pub(super) fn record(&mut self, row: &Row, value: &Value) -> Result<ObservationRecord, StorageError> {
-        let template = match self.templates.get(&value.field) {
+        let mut record = match self.templates.get(&value.field) {
             Some(template) => template.clone(),
             None => self.add_template(value.field)?,
         };
-        Ok(ObservationRecord {
-            transaction: row.transaction,
-            log: row.log,
-            source: self.name(row.source)?,
-            subject: self.name(row.subject)?,
-            number: value.number,
-            time_ms: row.time_ms,
-            data: value.data.clone(),
-            ..template
-        })
+        self.fill(&mut record, row, value)?;
+        Ok(record)
+    }
+
+    /// Turns another record of the value's field into the observation from which the value was made.
+    pub(super) fn fill(
+        &mut self,
+        record: &mut ObservationRecord,
+        row: &Row,
+        value: &Value,
+    ) -> Result<(), StorageError> {
+        record.transaction = row.transaction;
+        record.log = row.log;
+        record.source = self.name(row.source)?;
+        record.subject = self.name(row.subject)?;
+        record.number = value.number;
+        record.time_ms = row.time_ms;
+        record.data.clone_from(&value.data);
+        Ok(())
     }
 
     fn add_template(&mut self, number: u64) -> Result<ObservationRecord, StorageError> {

@@ -23,7 +23,9 @@ mod aggregate;
 mod chain_order;
 mod dictionary;
 mod entries;
+mod keys;
 mod lag;
+mod messages;
 mod numbered;
 mod query;
 mod repeats;
@@ -39,6 +41,7 @@ pub use aggregate::{
     AGGREGATES_MAX, AggregateKey, AggregatePage, AggregateQuery, Aggregator, ObservationAggregate, Summation,
 };
 pub use lag::IndexStatus;
+pub(crate) use messages::for_each_message;
 pub use numbered::{NumberedObservation, NumberedPage};
 pub use query::{
     IndexedObservation, OBSERVATION_STEPS_MAX, ObservationCursor, ObservationFilter, ObservationOrder, ObservationPage,

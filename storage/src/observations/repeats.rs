@@ -13,14 +13,14 @@ use crate::{
     },
     columns::Column,
 };
-use alloy_primitives::map::HashMap;
 use pervade_contracts::ISemantics::{TimeSource, TrustLevel};
 use schnellru::{ByLength, LruMap};
+use std::{cmp::Reverse, collections::BTreeMap, ops::Range};
 
 /// The maximum number of earlier messages with the same time in which the original of a reading is sought.
 pub const REPEAT_SEARCH_MAX: usize = 256;
-/// The number of subjects whose newest time the writer remembers. Beyond it, a message can cost one more seek.
-const NEWEST_CACHED_MAX: u32 = 1 << 18;
+/// The number of subjects whose vacant times the writer remembers. Beyond it, a message can cost one more seek.
+const VACANT_CACHED_MAX: u32 = 1 << 18;
 
 /// Returns whether an equal reading would be the same measurement. That needs the device's own timestamp. A signed
 /// message has its own sequence number, so it is always another measurement.
@@ -51,8 +51,8 @@ impl ObservationRecord {
 pub(super) struct Simultaneous {
     /// The ones that are not marked as repeats themselves.
     pub(super) originals: Vec<ObservationRecord>,
-    /// Whether the subject has no later row in the same bucket.
-    is_newest: bool,
+    /// The subject has no later row before this time. It is zero if the search ended too early to tell.
+    vacant_until_ms: u64,
 }
 
 impl Simultaneous {
@@ -70,16 +70,22 @@ impl Simultaneous {
         let mut records = database.records(Column::Observations, &prefix, ReadPattern::Lookup)?;
         records.seek(key(&[bucket, subject, offset_ms]));
 
-        let mut found = Self { originals: Vec::new(), is_newest: false };
+        let mut found = Self { originals: Vec::new(), vacant_until_ms: 0 };
         let mut row = Row::default();
         for _ in 0..REPEAT_SEARCH_MAX {
             let item = records.item().and_then(|(key, body)| Some((key.strip_prefix(&prefix[..])?, body)));
             let Some((rest, body)) = item else {
-                found.is_newest = true;
+                // The end of the last bucket wraps to zero.
+                found.vacant_until_ms = bucket_start(bucket.saturating_add(1));
                 break;
             };
             let mut cursor = RecordCursor::new(Column::Observations.name(), rest);
-            if cursor.integer::<u64>()? != offset_ms || (cursor.integer::<u64>()?, cursor.integer::<u32>()?) >= end {
+            let found_offset_ms: u64 = cursor.integer()?;
+            if found_offset_ms != offset_ms {
+                found.vacant_until_ms = bucket_start(bucket).saturating_add(found_offset_ms);
+                break;
+            }
+            if (cursor.integer::<u64>()?, cursor.integer::<u32>()?) >= end {
                 break;
             }
             row.decode(subject, time_ms, body)?;
@@ -95,57 +101,101 @@ impl Simultaneous {
     }
 }
 
-/// For each subject, a time after which its bucket has no row that can repeat. Readings in time order need no search.
-pub(super) struct NewestTimes(LruMap<u64, u64>);
+/// For each subject, two ranges of time in which it has no row that can repeat, the later one first.
+///
+/// A reading in such a range needs no search. One range usually follows the newest reading, and the other one is the
+/// gap that a backlog is filling.
+pub(super) struct VacantTimes(LruMap<u64, [Range<u64>; 2]>);
 
-impl Default for NewestTimes {
+impl Default for VacantTimes {
     fn default() -> Self {
-        Self(LruMap::new(ByLength::new(NEWEST_CACHED_MAX)))
+        Self(LruMap::new(ByLength::new(VACANT_CACHED_MAX)))
     }
+}
+
+impl VacantTimes {
+    /// Records a row, and returns whether its time was known to be vacant.
+    fn occupy(&mut self, subject: u64, time_ms: u64) -> bool {
+        let Some(ranges) = self.0.get(&subject) else { return false };
+        let mut was_vacant = false;
+        for range in ranges.iter_mut().filter(|range| range.contains(&time_ms)) {
+            range.start = time_ms.saturating_add(1);
+            was_vacant = true;
+        }
+        was_vacant
+    }
+
+    fn learn(&mut self, subject: u64, vacant: Range<u64>) {
+        if vacant.is_empty() {
+            return;
+        }
+        let Some(ranges) = self.0.get_or_insert(subject, || [0..0, 0..0]) else { return };
+        ranges[1] = vacant;
+        ranges.sort_unstable_by_key(|range| Reverse(range.start));
+    }
+}
+
+/// The subject and time of a row in the block that is being written, and its place among that block's rows.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct PendingKey {
+    subject: u64,
+    time_ms: u64,
+    place: usize,
 }
 
 /// Finds the repeats in the rows of one block.
 pub(super) struct RepeatFinder<'a> {
     database: &'a Database,
     dictionary: Dictionary<'a>,
-    /// The block's rows so far by subject and time, which the database does not have yet.
-    pending: HashMap<(u64, u64), Vec<&'a [ObservationRecord]>>,
+    /// The block's rows up to the last search, which the database does not have yet.
+    pending: BTreeMap<PendingKey, &'a [ObservationRecord]>,
+    /// The rows since then. Most blocks need no search, and never sort them.
+    unsorted: Vec<(PendingKey, &'a [ObservationRecord])>,
 }
 
 impl<'a> RepeatFinder<'a> {
-    pub(super) fn new(database: &'a Database) -> Self {
-        Self { database, dictionary: Dictionary::new(database), pending: HashMap::default() }
+    pub(super) const fn new(database: &'a Database, dictionary: Dictionary<'a>) -> Self {
+        Self { database, dictionary, pending: BTreeMap::new(), unsorted: Vec::new() }
     }
 
     /// Returns the positions of the repeats among the observations of the next row, which is about `subject`.
     pub(super) fn find(
         &mut self,
-        newest: &mut NewestTimes,
+        vacant: &mut VacantTimes,
         subject: u64,
         row: &'a [ObservationRecord],
     ) -> Result<Vec<usize>, StorageError> {
         let Some(time_ms) = row.iter().find(|it| it.can_repeat()).map(|it| it.time_ms) else { return Ok(Vec::new()) };
-        let known_ms = newest.0.get(&subject).copied();
-        let stored = if known_ms.is_some_and(|known_ms| known_ms < time_ms && bucket_of(known_ms) == bucket_of(time_ms))
-        {
-            Simultaneous { originals: Vec::new(), is_newest: true }
-        } else {
-            // Later rows count too. A backfilled reading then yields to the copy that queries have shown so far.
-            Simultaneous::read(self.database, &mut self.dictionary, subject, time_ms, (u64::MAX, u32::MAX))?
-        };
-        if stored.is_newest && known_ms < Some(time_ms) {
-            newest.0.insert(subject, time_ms);
-        }
-
-        let pending = self.pending.entry((subject, time_ms)).or_default();
-        let is_repeat = |record: &ObservationRecord| {
-            stored.originals.iter().chain(pending.iter().copied().flatten()).any(|earlier| record.repeats(earlier))
-        };
-        let repeats = (0..row.len()).filter(|position| is_repeat(&row[*position])).collect();
-        if pending.len() < REPEAT_SEARCH_MAX {
-            pending.push(row);
-        }
+        let own = PendingKey { subject, time_ms, place: self.pending.len().saturating_add(self.unsorted.len()) };
+        let repeats = if vacant.occupy(subject, time_ms) { Vec::new() } else { self.search(vacant, own, row)? };
+        self.unsorted.push((own, row));
         Ok(repeats)
+    }
+
+    /// Compares a row with the stored and pending ones of its time, and learns how long the time after it is vacant.
+    fn search(
+        &mut self,
+        vacant: &mut VacantTimes,
+        own: PendingKey,
+        row: &[ObservationRecord],
+    ) -> Result<Vec<usize>, StorageError> {
+        let PendingKey { subject, time_ms, .. } = own;
+        self.pending.extend(self.unsorted.drain(..));
+        // Later rows count too. A backfilled reading then yields to the copy that queries have shown so far.
+        let stored = Simultaneous::read(self.database, &mut self.dictionary, subject, time_ms, (u64::MAX, u32::MAX))?;
+
+        let mut until_ms = stored.vacant_until_ms;
+        if let Some((next, _)) = self.pending.range(own..).next()
+            && next.subject == subject
+        {
+            until_ms = until_ms.min(next.time_ms);
+        }
+        vacant.learn(subject, time_ms.saturating_add(1)..until_ms);
+
+        let simultaneous = self.pending.range(PendingKey { place: 0, ..own }..own).take(REPEAT_SEARCH_MAX);
+        let mut earlier = Vec::from_iter(&stored.originals);
+        earlier.extend(simultaneous.flat_map(|(_, records)| records.iter()));
+        Ok((0..row.len()).filter(|position| earlier.iter().any(|original| row[*position].repeats(original))).collect())
     }
 }
 

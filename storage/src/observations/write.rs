@@ -1,11 +1,7 @@
 //! Writes, prunes and unwinds the observation index.
 use super::{
-    BindingChange, BlockObservations, Enrollment, ObservationIndex,
-    dictionary::Dictionary,
-    entries::{EntryWriter, delete_block},
-    repeats::put_marked,
-    retention::put_postdated,
-    rollups, skipped,
+    BindingChange, BlockObservations, Enrollment, ObservationIndex, dictionary::Dictionary, entries::EntryWriter,
+    keys::delete_block, repeats::put_marked, retention::put_postdated, rollups, skipped,
 };
 use crate::{
     StorageError,
@@ -200,7 +196,7 @@ impl<'a> IndexUpdater<'a> {
         block: &BlockObservations,
     ) -> Result<(), StorageError> {
         let store = self.store;
-        writer.entries.put_block(&store.database, batch, number, &block.observations)?;
+        writer.entries.put_block(&store.database, &store.observations.names, batch, number, &block.observations)?;
         if !block.observations.is_empty() {
             let header = store.header(number)?.ok_or(StorageError::UnknownBlock { number })?;
             put_postdated(&store.database, batch, number, header.timestamp, &block.observations)?;

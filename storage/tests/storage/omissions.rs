@@ -8,7 +8,8 @@ use alloy_primitives::{B256, U256};
 use pervade_contracts::corrections::{InvalidRange, InvalidRanges};
 use pervade_storage::{
     AggregateQuery, BlockObservations, Direction, HistoryMode, IndexedObservation, OBSERVATION_STEPS_MAX,
-    ObservationFilter, ObservationOrder, ObservationQuery, ObservationRecord, Omissions, REPEAT_SEARCH_MAX, Summation,
+    ObservationFilter, ObservationOrder, ObservationQuery, ObservationRecord, Omissions, REPEAT_SEARCH_MAX,
+    StorageError, Summation,
 };
 use rocksdb::{DB, IteratorMode, Options};
 use std::{collections::BTreeSet, num::NonZeroU64, sync::Arc};
@@ -210,4 +211,71 @@ fn original_is_sought_in_a_limited_number_of_simultaneous_messages() {
     let filter = ObservationFilter { from_block: Some(2), omissions, ..ObservationFilter::default() };
     let found = world.chain.storage().observations(&ObservationQuery::new(filter, 9)).unwrap().found;
     assert_eq!(Vec::from_iter(found.iter().map(|it| it.record.number)), [U256::from(last)]);
+}
+
+#[test]
+fn backlogs_in_any_order_count_each_reading_once() {
+    // The times lie on both sides of the end of a bucket, which has 2^22 ms.
+    const FIRST_MS: u64 = (1 << 22) - 30;
+    for seed in 0..8 {
+        println!("seed {seed}");
+        let random = &mut Random(seed);
+        let mut world = World::new();
+        for _ in 0..12 {
+            let mut messages = Vec::new();
+            for _ in 0..random.below(5) {
+                let device = 1 + random.below(3) as u8;
+                let mut time_ms = FIRST_MS + random.below(60);
+                for _ in 0..=random.below(4) {
+                    messages.push(vec![reading(device, time_ms, 0)]);
+                    time_ms += random.below(4);
+                }
+            }
+            world.add(messages);
+        }
+        let omissions = Omissions { repeats: true, ..Omissions::default() };
+        let query = ObservationQuery::new(ObservationFilter { omissions, ..ObservationFilter::default() }, usize::MAX);
+        assert!(world.chain.storage().observations(&query).unwrap().found == world.distinct());
+    }
+}
+
+#[test]
+fn backlog_costs_no_more_reads_for_being_longer() {
+    let reads = |late: u64| {
+        let mut world = World::new();
+        world.add(vec![vec![reading(1, 1_000, 0)]]);
+        world.chain.storage().sync().unwrap();
+        let storage = world.chain.storage();
+        let block = commit(storage);
+        storage.sync().unwrap();
+
+        // The device's current readings alternate with those of its backlog.
+        let observations = (0..late).flat_map(|at| [reading(1, at, 0), reading(1, 1_001 + at, 0)]).collect();
+        let (before, _) = storage.io_counts();
+        storage.put_observations(block, &BlockObservations { observations, bindings: Vec::new() }).unwrap();
+        storage.io_counts().0 - before
+    };
+    assert_eq!(reads(100), reads(2));
+}
+
+#[test]
+fn messages_of_some_blocks_are_those_that_were_indexed() {
+    for seed in 0..3 {
+        println!("seed {seed}");
+        let mut world = World::new();
+        world.add_random(&mut Random(seed), 20);
+        // A shorter message follows a longer one, and has other contents under the same field.
+        let with_data = |byte: u8| ObservationRecord { data: vec![byte].into(), ..reading(1, 5, u64::from(byte)) };
+        world.add(vec![vec![with_data(1), with_data(2)], vec![with_data(3)], vec![reading(1, 6, 0)]]);
+        world.add(vec![vec![reading(1, 7, 0)]]);
+
+        let mut found = Vec::new();
+        let visited = world.chain.storage().for_each_message(3..=21, |block, records| {
+            found.extend(records.iter().cloned().map(|record| IndexedObservation { block, record }));
+            Ok::<(), StorageError>(())
+        });
+        visited.unwrap();
+        world.all.retain(|it| (3..=21).contains(&it.block));
+        assert!(found == world.all);
+    }
 }
