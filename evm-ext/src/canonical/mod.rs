@@ -18,6 +18,7 @@
 mod backlogs;
 mod budget;
 mod mappings;
+mod observed;
 #[cfg(test)]
 mod tests;
 
@@ -28,6 +29,7 @@ use alloy_primitives::{Address, B256, Bytes, I256, Log};
 use alloy_sol_types::{SolCall, SolEvent};
 use budget::DecodeBudget;
 use mappings::BlockMappings;
+use observed::ObservedLog;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
 use pervade_contracts::ISemantics;
 use pervade_precompiles::semantics::StoredMapping;
@@ -65,6 +67,11 @@ pub trait CanonicalContext {
     /// Returns an error if the state cannot be read.
     fn mapping_bytes(&mut self, id: &B256) -> Result<usize, StorageError> {
         Ok(self.mapping(id)?.map_or(0, |stored| stored.program_bytes))
+    }
+
+    /// Returns an empty vector for the block's records. One that has been used before saves the page faults of a new one.
+    fn take_buffer(&mut self) -> Vec<ObservationRecord> {
+        Vec::new()
     }
 }
 
@@ -118,6 +125,7 @@ pub fn interpret_block(
     };
     let logs = receipts.iter().flat_map(|receipt| &receipt.logs).filter(|log| log.address == SEMANTICS_ADDRESS);
     let values = logs.map(|log| log.data.data.len().saturating_sub(OBSERVED_HEAD_BYTES) / OBSERVED_VALUE_BYTES);
+    decoder.out.records.observations = decoder.context.take_buffer();
     decoder.out.records.observations.reserve(values.sum());
     let mut first_log = 0u32;
     let mut gas_before = 0u64;
@@ -223,8 +231,8 @@ impl BlockDecoder<'_> {
             if let Some(change) = binding_change(log, position) {
                 self.bound.insert((change.contract, change.key), change.mapping_id);
                 self.out.records.bindings.push(change);
-            } else if let Some(event) = ISemantics::Observed::from_log(log) {
-                self.out.records.observations.extend(recorded(&event, position, position_in_block.index));
+            } else if let Some(observed) = ObservedLog::new(log) {
+                observed.append_to(&mut self.out.records.observations, position, position_in_block.index);
             } else if let Some(item) = self.event(log, position)? {
                 items.push((self.out.records.observations.len(), item));
             }
@@ -390,29 +398,6 @@ fn binding_change(log: &Log, position: u32) -> Option<BindingChange> {
         return Some(BindingChange { contract: event.target, key, log: position, mapping_id: event.mappingId });
     }
     None
-}
-
-/// Returns the observations in the `Observed` log at `position`.
-fn recorded(event: &ISemantics::Observed, position: u32, transaction: u32) -> impl Iterator<Item = ObservationRecord> {
-    event.observations().into_iter().map(move |observation| ObservationRecord {
-        origin: ObservationOrigin::Observed,
-        transaction,
-        log: Some(position),
-        source: event.source,
-        fleet: None,
-        mapping_id: event.mappingId,
-        subject: observation.subject,
-        property: observation.property,
-        kind: observation.kind as u8,
-        number: observation.number.into_raw(),
-        exponent: observation.exponent,
-        time_ms: observation.timeMs,
-        time_source: observation.timeSource as u8,
-        trust_level: event.trustLevel as u8,
-        possible_duplicate: event.possibleDuplicate,
-        unit: observation.unit,
-        data: observation.data,
-    })
 }
 
 fn canonical_record(

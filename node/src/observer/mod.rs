@@ -33,7 +33,7 @@ use pervade_storage::{
     BlockObservations, Enrollment, LogFilter, ObservationOrigin, ObservationRecord, Receipt, Storage, StorageError,
 };
 use schnellru::{ByLength, LruMap};
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{collections::BTreeMap, mem, ops::Range, sync::Arc};
 
 /// The number of sources whose fleet is cached, at about 80 bytes each. Beyond it, a message can cost one more read.
 const FLEET_CACHE_MAX: u32 = 1 << 18;
@@ -43,6 +43,8 @@ const MAPPING_CACHE_BYTES_MAX: usize = 64 << 20;
 const BINDING_BLOCKS: usize = 1_024;
 /// The maximum number of attempts to read a state that is being pruned concurrently.
 const READ_ATTEMPTS_MAX: usize = 8;
+/// The number of records whose memory is kept for the next block, at about 300 bytes each.
+const BUFFER_RECORDS_MAX: usize = 1 << 16;
 
 /// Indexes the observations of a data directory, block by block.
 pub struct Observer {
@@ -55,6 +57,8 @@ pub struct Observer {
     bindings_scanned: Range<u64>,
     /// For each binding that these blocks change, the mapping that it had before them.
     replaced: BTreeMap<(Address, B256), B256>,
+    /// An empty vector for the records of the next block.
+    buffer: Vec<ObservationRecord>,
 }
 
 impl Observer {
@@ -67,6 +71,7 @@ impl Observer {
             fleets: LruMap::new(ByLength::new(FLEET_CACHE_MAX)),
             bindings_scanned: 0..0,
             replaced: BTreeMap::new(),
+            buffer: Vec::new(),
         }
     }
 
@@ -114,6 +119,13 @@ impl Observer {
             let has_skipped = self.storage.skipped_period(None, number..=number)?.is_some();
             return Ok(Some(ObservedBlock { number, observations: records.observations, has_skipped }));
         }
+    }
+
+    /// Keeps the memory of a block that nobody needs anymore for the next one.
+    fn recycle(&mut self, block: ObservedBlock) {
+        self.buffer = block.observations;
+        self.buffer.clear();
+        self.buffer.shrink_to(BUFFER_RECORDS_MAX);
     }
 
     /// Indexes the next block that was backfilled after a snapshot, and returns whether there was one. Call this once
@@ -293,6 +305,10 @@ impl CanonicalContext for ObserverContext<'_> {
             self.observer.mappings.insert(*id, found.clone(), found.mapping.memory_bytes());
         }
         Ok(found)
+    }
+
+    fn take_buffer(&mut self) -> Vec<ObservationRecord> {
+        mem::take(&mut self.observer.buffer)
     }
 }
 

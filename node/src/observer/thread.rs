@@ -68,11 +68,11 @@ fn run(
     observer.prepare()?;
     while !shutdown.is_triggered() {
         match observer.advance()? {
-            Some(observed) if observed.number > announce_after => {
-                // Sending only fails if there are no subscribers.
+            Some(observed) if observed.number > announce_after && announced.receiver_count() > 0 => {
+                // Sending only fails if the last subscriber has just left.
                 let _ = announced.send(Arc::new(observed));
             }
-            Some(_) => {}
+            Some(observed) => observer.recycle(observed),
             None if backfill_to.is_none_or(|target| observer.storage.first_block() <= target.max(1))
                 && observer.advance_backfill()? => {}
             None => {
