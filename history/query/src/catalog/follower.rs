@@ -22,7 +22,7 @@ use pervade_evm_ext::{mapping, private::PrivateState, things};
 use pervade_host::priority::lower_priority_for_heavy_work;
 use pervade_rpc_types::ReadingView;
 use pervade_storage::{
-    ContentCursor, IndexedObservation, LogFilter, ObservationFilter, ObservationQuery, Storage, StorageError,
+    ContentCursor, LogFilter, ObservationFilter, ObservationQuery, ObservationRecord, Storage, StorageError,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -43,8 +43,10 @@ const RETRY: Duration = Duration::from_secs(5);
 const STEP_BLOCKS_MAX: u64 = 64;
 /// The maximum number of instances that are read again between two steps.
 const STEP_INSTANCES_MAX: usize = 256;
-/// The maximum number of blob slots or observations in one read. That many observations still fit in a core's cache.
+/// The maximum number of blob slots in one read.
 const READ_MAX: usize = 1_024;
+/// The number of messages or values after which the catalog is locked to apply them.
+const ARRIVALS_MAX: usize = 1_024;
 /// The maximum number of pairs of subject and property that are read for a thing when it is first listed.
 const SERIES_MAX: usize = 64;
 /// The maximum number of earlier blocks that are read for their alarms at startup.
@@ -142,6 +144,29 @@ struct AlarmTrigger {
     subject: B256,
     stream: Option<AlarmStream>,
     has_ended: bool,
+}
+
+/// The values that have been read from the index, and not yet been offered to their things.
+#[derive(Default)]
+struct Arrivals {
+    /// The source of each message, and the number of its values.
+    messages: Vec<(B256, usize)>,
+    values: Vec<LatestValue>,
+}
+
+impl Arrivals {
+    /// Moves the values into the catalog, and adds the things that have an open alarm to `alarmed`.
+    fn apply(&mut self, catalog: &mut Catalog, alarmed: &mut BTreeSet<B256>) {
+        let mut values = self.values.drain(..);
+        for (source, count) in self.messages.drain(..) {
+            let mut own = values.by_ref().take(count);
+            if catalog.observe_all(&source, &mut own) {
+                alarmed.insert(source);
+            }
+            // A source that is not listed takes none of its values.
+            own.for_each(drop);
+        }
+    }
 }
 
 struct Follower {
@@ -271,11 +296,11 @@ impl Follower {
             found.extend(history.search(Search::newest(SERIES_MAX))?.items);
         }
 
-        let values = found.iter().map(|it| Ok(LatestValue::new(self.column(&it.observation)?, &it.observation)));
+        let values = found.iter().map(|it| self.latest_value(it.observation.block, &it.observation.record));
         let values = values.collect::<Result<Vec<_>>>()?;
         let mut catalog = self.shared.catalog.write();
         catalog.clear_values(&thing);
-        values.into_iter().for_each(|value| catalog.observe(&thing, value));
+        catalog.observe_all(&thing, values);
         Ok(())
     }
 
@@ -399,18 +424,20 @@ impl Follower {
             self.apply_registrations(&logs)?;
             self.apply_firings(block, &logs)?;
         }
-        let filter = ObservationFilter { from_block: Some(first), to_block: Some(last), ..Default::default() };
-        let mut query = ObservationQuery::new(filter, READ_MAX);
+
+        let mut arrivals = Arrivals::default();
         let mut suspects = BTreeSet::new();
-        loop {
-            self.check_running()?;
-            let page = self.storage.observations(&query)?;
-            self.observe(&page.found, &mut suspects)?;
-            query.cursor = page.next;
-            if query.cursor.is_none() {
-                break;
+        let storage = self.storage.clone();
+        storage.for_each_message(first..=last, |block, records| -> Result {
+            self.collect(block, records, &mut arrivals)?;
+            if arrivals.messages.len().max(arrivals.values.len()) >= ARRIVALS_MAX {
+                self.check_running()?;
+                arrivals.apply(&mut self.shared.catalog.write(), &mut suspects);
             }
-        }
+            Ok(())
+        })?;
+        arrivals.apply(&mut self.shared.catalog.write(), &mut suspects);
+
         // A reading arms a trigger again without a log.
         suspects.into_iter().try_for_each(|thing| self.check_alarms(thing))
     }
@@ -484,31 +511,26 @@ impl Follower {
         Ok(())
     }
 
-    /// Offers new values to their things, and adds those that have an open alarm to `alarmed`.
-    fn observe(&mut self, found: &[IndexedObservation], alarmed: &mut BTreeSet<B256>) -> Result {
-        let mut values = Vec::with_capacity(found.len());
-        for found in found {
-            let is_redecoded = self.lens.redecoding_of(found.block, &found.record).is_some();
-            if is_redecoded {
-                self.corrected.insert(found.record.source);
-            }
-            let counts = !is_redecoded && !self.lens.is_invalid(&found.record);
-            values.push(if counts { Some(LatestValue::new(self.column(found)?, found)) } else { None });
-        }
-
-        let mut values = values.into_iter();
-        let mut catalog = self.shared.catalog.write();
-        for message in found.chunk_by(|one, next| one.record.source == next.record.source) {
-            let source = message[0].record.source;
-            values.by_ref().take(message.len()).flatten().for_each(|value| catalog.observe(&source, value));
-            if catalog.get(&source).is_some_and(|entry| entry.open_alarms > 0) {
-                alarmed.insert(source);
+    /// Adds the values of a message that count to `arrivals`.
+    fn collect(&mut self, block: u64, records: &[ObservationRecord], arrivals: &mut Arrivals) -> Result {
+        let Some(first) = records.first() else { return Ok(()) };
+        let before = arrivals.values.len();
+        for record in records {
+            if self.lens.redecoding_of(block, record).is_some() {
+                self.corrected.insert(record.source);
+            } else if !self.lens.is_invalid(record) {
+                arrivals.values.push(self.latest_value(block, record)?);
             }
         }
+        arrivals.messages.push((first.source, arrivals.values.len() - before));
         Ok(())
     }
 
-    fn column(&mut self, IndexedObservation { record, .. }: &IndexedObservation) -> Result<Arc<Column>> {
+    fn latest_value(&mut self, block: u64, record: &ObservationRecord) -> Result<LatestValue> {
+        Ok(LatestValue::new(self.column(record)?, block, record))
+    }
+
+    fn column(&mut self, record: &ObservationRecord) -> Result<Arc<Column>> {
         let key = (record.mapping_id, record.property);
         let property = record.property;
         if let Some(column) = self.columns.get(&key).filter(|column| column.unit == record.unit) {

@@ -105,7 +105,7 @@ fn standings(
         let mut values = LatestValues::default();
         for Found { observation, .. } in view.newest(stream, tag)?.into_iter().rev() {
             let column = Column { property: observation.record.property, iri: None, unit: String::new() };
-            values.offer(LatestValue::new(Arc::new(column), &observation));
+            values.offer(LatestValue::new(Arc::new(column), observation.block, &observation.record));
         }
         let is_located = values.position.is_some();
         known.devices.insert(tag, Standing { is_located, last_time_ms: values.last_time_ms, ..Standing::default() });
@@ -184,7 +184,7 @@ pub(super) fn build(
             let record = &observation.record;
             let iri = iris.iri(stores, record.mapping_id, record.property)?;
             let column = Arc::new(Column { property: record.property, iri, unit: record.unit.clone() });
-            catalog.observe(&device.tag, LatestValue::new(column, &observation));
+            catalog.observe(&device.tag, LatestValue::new(column, observation.block, &observation.record));
         }
     }
     Ok(catalog)

@@ -247,7 +247,17 @@ impl Catalog {
 
     /// Offers a value to a thing. Other sources are ignored.
     pub(super) fn observe(&mut self, source: &B256, value: LatestValue) {
-        self.change(source, |entry| entry.values.offer(value));
+        self.observe_all(source, [value]);
+    }
+
+    /// Offers several values to a thing, and returns whether it has an open alarm.
+    pub(super) fn observe_all(&mut self, source: &B256, values: impl IntoIterator<Item = LatestValue>) -> bool {
+        let mut is_alarmed = false;
+        self.change(source, |entry| {
+            values.into_iter().for_each(|value| entry.values.offer(value));
+            is_alarmed = entry.open_alarms > 0;
+        });
+        is_alarmed
     }
 
     /// Forgets the latest values of a thing.

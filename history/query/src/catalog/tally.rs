@@ -89,15 +89,29 @@ impl Tally {
             }
         }
     }
+
+    /// Records that the newest reading of a thing that is not offline has another time.
+    fn redate(&mut self, before_ms: u64, after_ms: u64) {
+        add_at(&mut self.by_time, before_ms, -1);
+        add_at(&mut self.by_time, after_ms, 1);
+        if before_ms / PERIOD_MS != after_ms / PERIOD_MS {
+            add_at(&mut self.by_period, before_ms / PERIOD_MS, -1);
+            add_at(&mut self.by_period, after_ms / PERIOD_MS, 1);
+        }
+    }
 }
 
 fn add_at(counts: &mut BTreeMap<u64, u32>, key: u64, step: i32) {
-    let count = counts.get(&key).copied().unwrap_or_default().saturating_add_signed(step);
-    match counts.entry(key) {
-        Entry::Occupied(known) if count == 0 => {
-            known.remove();
+    let mut known = match counts.entry(key) {
+        Entry::Occupied(known) => known,
+        Entry::Vacant(new) => {
+            new.insert(0_u32.saturating_add_signed(step));
+            return;
         }
-        entry => *entry.or_default() = count,
+    };
+    *known.get_mut() = known.get().saturating_add_signed(step);
+    if *known.get() == 0 {
+        known.remove();
     }
 }
 
@@ -135,10 +149,16 @@ impl Tallies {
         if after == before {
             return;
         }
+        // Most readings change nothing but the time.
+        let is_only_redated = !after.is_offline && after == Standing { last_time_ms: after.last_time_ms, ..before };
         for scope in scopes_of(entry) {
             let Some(tally) = self.0.get_mut(&scope) else { continue };
-            tally.count(entry.thing, before, -1);
-            tally.count(entry.thing, after, 1);
+            if is_only_redated && let (Some(before_ms), Some(after_ms)) = (before.last_time_ms, after.last_time_ms) {
+                tally.redate(before_ms, after_ms);
+            } else {
+                tally.count(entry.thing, before, -1);
+                tally.count(entry.thing, after, 1);
+            }
         }
     }
 }

@@ -12,7 +12,7 @@ use super::{
     values::{Column, LatestValue, LatestValues, Reading, to_float},
 };
 use alloy_primitives::{Address, B256, Bytes, I256, U256};
-use pervade_storage::{IndexedObservation, ObservationOrigin, ObservationRecord};
+use pervade_storage::{ObservationOrigin, ObservationRecord};
 use proptest::prelude::*;
 use std::sync::Arc;
 
@@ -42,10 +42,7 @@ fn value(property: B256, kind: u8, number: U256, time_ms: u64, block: u64) -> La
         unit: String::new(),
         data: Bytes::new(),
     };
-    LatestValue::new(
-        Arc::new(Column { property, iri: None, unit: String::new() }),
-        &IndexedObservation { block, record },
-    )
+    LatestValue::new(Arc::new(Column { property, iri: None, unit: String::new() }), block, &record)
 }
 
 fn number(number: i64, time_ms: u64, block: u64) -> LatestValue {

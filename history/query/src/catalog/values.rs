@@ -2,7 +2,7 @@
 use super::VALUES_MAX;
 use alloy_primitives::{B256, I256, U64, hex};
 use pervade_contracts::ISemantics::ValueKind;
-use pervade_storage::{IndexedObservation, ObservationRecord};
+use pervade_storage::ObservationRecord;
 use serde::Serialize;
 use std::{cmp::Ordering, sync::Arc};
 
@@ -96,8 +96,8 @@ pub(super) struct LatestValue {
 }
 
 impl LatestValue {
-    pub(super) fn new(column: Arc<Column>, IndexedObservation { block, record }: &IndexedObservation) -> Self {
-        Self { column, reading: Reading::of(record), time_ms: record.time_ms, message: (*block, record.log) }
+    pub(super) fn new(column: Arc<Column>, block: u64, record: &ObservationRecord) -> Self {
+        Self { column, reading: Reading::of(record), time_ms: record.time_ms, message: (block, record.log) }
     }
 
     pub(super) fn json(&self) -> ValueJson<'_> {
