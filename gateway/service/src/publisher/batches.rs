@@ -91,6 +91,9 @@ pub(super) fn apply(cx: &mut Context<'_>, stream: B256, ingested: &Ingested) -> 
     }
 
     // Only a batch that this journal has submitted has numbers. The entries of any other one are reconciled.
+    if numbers.is_empty() {
+        cx.ledger.index(cx.store)?;
+    }
     for (index, entry) in batch.entries.iter().enumerate() {
         match (numbers.get(index).copied(), exceptions.get(&index)) {
             (Some(number), None) => {

@@ -14,7 +14,7 @@
 use super::{
     Context, Ingested, Input, PeerMessage,
     limits::{GRACE_MS, PAGE_ROWS, RESEND_MS, TAKEOVER_MS},
-    matching::{Pending, Standing, source_of},
+    matching::{Standing, source_of},
     store::{Result, next_of_source},
 };
 use alloy_primitives::{Address, B256};
@@ -68,7 +68,7 @@ impl Inquiries {
         let is_due = self.open.get(&entry.source).is_some_and(|inquiry| inquiry.due_at_ms <= cx.input.now_ms);
         Ok(!is_due
             && cx.ledger.has_copies(entry.source)
-            && Pending::load(cx.store, entry)?.standing == Standing::Paired)
+            && cx.ledger.pending(cx.store, entry)?.standing == Standing::Paired)
     }
 
     /// Returns whether a gateway waits for this one to publish.
@@ -128,7 +128,7 @@ impl Inquiries {
 
             // The grace period lets the same messages reach the journals of the others first.
             let inquiry = self.open.entry(source).or_insert(Inquiry {
-                number: cx.ledger.position.admitted,
+                number: cx.ledger.position.indexed,
                 send_at_ms: now_ms + GRACE_MS,
                 due_at_ms: if has_peers { answered_by_ms(cx.input) } else { now_ms },
             });

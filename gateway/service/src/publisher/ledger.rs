@@ -13,6 +13,18 @@
 //! A paired journal entry is settled if its content identifies it, or if it was waiting before the block came and its
 //! partner is not much newer. Otherwise it stays as a copy, on which [`super::inquiries`] decides. Times never pair
 //! entries or keep them apart. They only decide how far a doubt reaches.
+//!
+//! # Admitted and indexed entries
+//! Admitting an entry only counts it. Indexing it writes its [`Pending`] row, by which a chain entry finds it. A gateway
+//! that shares no stream settles its batches by their numbers, so it indexes nothing until a batch of another journal comes.
+//!
+//! ```text
+//!  numbers   1 ……… indexed ……… admitted ……… last
+//!            counted, with a row │ counted │ unknown
+//! ```
+//!
+//! Release 0.4.0 has no such difference. The stored fields that it knows describe only the indexed entries, so it admits
+//! the others again.
 use super::{
     lanes::{Lane, Lanes},
     limits::{
@@ -49,7 +61,7 @@ pub(super) struct Position {
     pub(super) block: u64,
     /// The last journal entry that has been indexed or settled.
     #[prost(uint64, tag = "2")]
-    pub(super) admitted: u64,
+    pub(super) indexed: u64,
     /// The time before which messages may have been published without this gateway having a record of it.
     #[prost(uint64, tag = "3")]
     horizon_ms: u64,
@@ -65,11 +77,15 @@ pub(super) struct Position {
     /// The time at which the journal was created or found to be restored. The gateway may have lost earlier messages.
     #[prost(uint64, tag = "7")]
     pub(super) intact_since_ms: u64,
+    /// The last journal entry that has been counted. It is 0 in a row that release 0.4.0 has written.
+    #[prost(uint64, tag = "8")]
+    pub(super) admitted: u64,
 }
 
 /// The admitted entries of a thing or fleet.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct SourceState {
+    /// The number of entries. In a stored row, it excludes the `unindexed` ones.
     #[prost(uint64, tag = "1")]
     pub(super) pending: u64,
     /// The number of pending entries up to `tried_until`.
@@ -96,6 +112,9 @@ pub(super) struct SourceState {
     /// The number of pending entries that are [`Standing::Paired`].
     #[prost(uint64, tag = "9")]
     copies: u64,
+    /// The number of pending entries after [`Position::indexed`].
+    #[prost(uint64, tag = "10")]
+    unindexed: u64,
 }
 
 /// The durable state of the comparison. [`Ledger::save`] must end each transaction that changes it.
@@ -111,8 +130,8 @@ pub(super) struct Ledger {
     /// The last entry that was admitted while the gateway had read the latest block.
     pub(super) current_until: u64,
     pub(super) reception: Reception,
-    /// The number after which every admitted entry is known to be [`Pending::USUAL`].
-    usual_after: u64,
+    /// Whether one of the gateway's streams has other gateways.
+    pub(super) has_peers: bool,
     sources: BTreeMap<B256, SourceState>,
     changed: BTreeSet<B256>,
     started_at_ms: u64,
@@ -129,17 +148,27 @@ impl Ledger {
     /// Loads the ledger, or creates one that begins at `start`.
     pub(super) fn open(store: &mut dyn Store, start: Start, now_ms: u64) -> Result<Self> {
         let stored = read(store, POSITION, &[])?;
-        let position = stored.unwrap_or(Position {
+        let mut position = stored.unwrap_or(Position {
             block: start.block,
             horizon_ms: start.time_ms,
             intact_since_ms: now_ms,
             ..Position::default()
         });
         let mut sources = BTreeMap::new();
+        let mut changed = BTreeSet::new();
         for row in store.rows(SOURCES, &[], None, usize::MAX)? {
             let source = B256::try_from(row.key.as_slice()).map_err(|_| JournalError::Corrupt(SOURCES.0))?;
-            sources.insert(source, decode(SOURCES, &row.value)?);
+            let mut state: SourceState = decode(SOURCES, &row.value)?;
+            // Release 0.4.0 has run since this row was written, and has not kept the count.
+            if position.admitted == 0 && state.unindexed > 0 {
+                state.unindexed = 0;
+                changed.insert(source);
+            }
+            state.pending += state.unindexed;
+            sources.insert(source, state);
         }
+        position.admitted = position.admitted.max(position.indexed);
+
         let mut ledger = Self {
             position,
             lanes: Lanes::default(),
@@ -148,9 +177,9 @@ impl Ledger {
             settled: 0,
             current_until: position.admitted,
             reception: Reception::default(),
-            usual_after: position.admitted,
+            has_peers: false,
             sources,
-            changed: BTreeSet::new(),
+            changed,
             started_at_ms: now_ms,
             saved_block: position.block,
             is_changed: stored.is_none(),
@@ -171,7 +200,10 @@ impl Ledger {
                 .get(&source)
                 .filter(|state| state.pending > 0 || state.horizon_ms.max(state.doubtful_until_ms) > 0)
             {
-                Some(state) => write(store, SOURCES, source.as_slice(), state)?,
+                Some(state) => {
+                    let pending = state.pending.saturating_sub(state.unindexed);
+                    write(store, SOURCES, source.as_slice(), &SourceState { pending, ..state.clone() })?;
+                }
                 None => {
                     self.sources.remove(&source);
                     store.delete(SOURCES, source.as_slice())?;
@@ -272,18 +304,29 @@ impl Ledger {
         state.doubtful_until_ms = state.doubtful_until_ms.max(until_ms);
     }
 
-    /// Returns what is known about an admitted entry. A sole gateway thus saves a hash and a search per message.
+    /// Returns what is known about an admitted entry.
     pub(super) fn pending(&self, store: &dyn Store, entry: &JournaledMessage) -> Result<Pending> {
-        if entry.number <= self.usual_after {
-            return Pending::load(store, entry);
-        }
-        debug_assert_eq!(Pending::load(store, entry).ok(), Some(Pending::USUAL));
-        Ok(Pending::USUAL)
+        if entry.number <= self.position.indexed { Pending::load(store, entry) } else { Ok(self.initial_state(entry)) }
     }
 
-    /// Notes that the state of any admitted entry may be about to change.
-    fn expect_unusual(&mut self) {
-        self.usual_after = self.position.admitted;
+    /// Returns the state of an entry that has not been compared with any chain entry.
+    fn initial_state(&self, entry: &JournaledMessage) -> Pending {
+        let source_horizon_ms = self.sources.get(&entry.source).map_or(0, |state| state.horizon_ms);
+        Pending {
+            standing: if entry.is_possible_duplicate { Standing::Doubtful } else { Standing::Certain },
+            is_uncovered: entry.earliest_ms < self.position.horizon_ms.max(source_horizon_ms),
+            overtaken_at_ms: None,
+        }
+    }
+
+    /// Returns the last entry that has been compared with all chain entries that can be its partner.
+    pub(super) fn compared(&self) -> u64 {
+        if self.has_peers || self.remembered > 0 { self.position.indexed } else { self.position.admitted }
+    }
+
+    /// Returns whether admitted entries must be indexed before they can be published.
+    pub(super) fn is_index_behind(&self) -> bool {
+        self.compared() < self.position.admitted
     }
 
     /// Returns whether a message must be published as a possible duplicate.
@@ -308,31 +351,39 @@ impl Ledger {
         let page = store.entries(Page { after: self.position.admitted, limit: PAGE_ROWS })?;
         self.position.admitted = page.last().map_or(until, |last| last.number.min(until));
         for entry in page.iter().filter(|entry| entry.number <= until && entry.kind == EntryKind::Unsigned) {
-            self.admit_entry(store, entry)?;
+            self.reception.on_delivery(entry.source);
+            if entry.arrived_at_ms.saturating_sub(entry.earliest_ms) >= BACKLOG_MS {
+                self.backlog_at_ms = self.now_ms;
+            }
+            let source = self.source_mut(entry.source);
+            source.pending += 1;
+            source.unindexed += 1;
         }
         Ok(self.position.admitted < until)
     }
 
-    fn admit_entry(&mut self, store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
-        self.reception.on_delivery(entry.source);
-        if entry.arrived_at_ms.saturating_sub(entry.earliest_ms) >= BACKLOG_MS {
-            self.backlog_at_ms = self.now_ms;
+    /// Indexes a page of the admitted entries, and pairs them with remembered chain entries.
+    pub(super) fn index(&mut self, store: &mut dyn Store) -> Result<()> {
+        let until = self.position.admitted;
+        if self.position.indexed >= until {
+            return Ok(());
         }
-        self.lanes.admit(store, entry)?;
-        let horizon_ms = self.position.horizon_ms;
-        let source = self.source_mut(entry.source);
-        source.pending += 1;
-        let pending = Pending {
-            standing: if entry.is_possible_duplicate { Standing::Doubtful } else { Standing::Certain },
-            is_uncovered: entry.earliest_ms < horizon_ms.max(source.horizon_ms),
-            overtaken_at_ms: None,
-        };
-        pending.save(store, entry)?;
-        if pending != Pending::USUAL || self.remembered > 0 {
-            self.expect_unusual();
+        let page = store.entries(Page { after: self.position.indexed, limit: PAGE_ROWS })?;
+        self.position.indexed = page.last().map_or(until, |last| last.number.min(until));
+        for entry in page.iter().filter(|entry| entry.number <= until && entry.kind == EntryKind::Unsigned) {
+            self.index_entry(store, entry)?;
         }
+        Ok(())
+    }
 
-        // A sole gateway remembers nothing, and need not hash each message again to find that out.
+    fn index_entry(&mut self, store: &mut dyn Store, entry: &JournaledMessage) -> Result<()> {
+        self.lanes.admit(store, entry)?;
+        let source = self.source_mut(entry.source);
+        source.unindexed = source.unindexed.saturating_sub(1);
+        let pending = self.initial_state(entry);
+        pending.save(store, entry)?;
+
+        // This saves a second hash of the message.
         if self.remembered == 0 {
             return Ok(());
         }
@@ -350,7 +401,8 @@ impl Ledger {
         if is_flagged && !published.is_quorum {
             ChainEntry { is_doubtful: true, ..published }.save(store)?;
         }
-        self.pair(store, entry, pending, &published)
+        // The entry may have arrived after the block, so only its content can settle it.
+        self.pair(store, entry, pending, &published, 0)
     }
 
     /// Returns the journal entry after the number `after` that is the partner of a chain entry with a content.
@@ -372,7 +424,6 @@ impl Ledger {
 
     /// Pairs an entry of another gateway's batch with one of the journal, or remembers it.
     pub(super) fn reconcile(&mut self, store: &mut dyn Store, published: ChainEntry) -> Result<()> {
-        self.expect_unusual();
         let Some((entry, pending)) = self.find(store, &published.content, 0)? else {
             return self.remember(store, published);
         };
@@ -380,24 +431,26 @@ impl Ledger {
             return self.cast_doubt(store, published);
         }
         let is_flagged = self.needs_flag(&entry, &pending, true);
-        self.pair(store, &entry, pending, &published)?;
+        self.pair(store, &entry, pending, &published, self.current_until)?;
         if is_flagged && !published.is_quorum && !published.is_doubtful {
             return self.reconcile(store, ChainEntry { is_doubtful: true, ..published });
         }
         Ok(())
     }
 
-    /// Settles the partner of a chain entry, or keeps it as a copy if it may be a later message.
+    /// Settles the partner of a chain entry, or keeps it as a copy if it may be a later message. The entries up to the
+    /// number `waiting_until` were waiting before the block came.
     fn pair(
         &mut self,
         store: &mut dyn Store,
         entry: &JournaledMessage,
         pending: Pending,
         published: &ChainEntry,
+        waiting_until: u64,
     ) -> Result<()> {
         // A much newer partner may be the next equal message, if the other gateway has lost this one.
         let is_concurrent =
-            entry.number <= self.current_until && published.time_ms <= entry.arrived_at_ms.saturating_add(TAKEOVER_MS);
+            entry.number <= waiting_until && published.time_ms <= entry.arrived_at_ms.saturating_add(TAKEOVER_MS);
         if is_concurrent || published.identifies(entry) {
             return self.settle(store, entry.number, Some(published.time_ms)).map(drop);
         }
@@ -477,7 +530,6 @@ impl Ledger {
         let Some(entry) = self.remove(store, number)? else { return Ok(false) };
         self.settled += 1;
         if let Some(time_ms) = time_ms {
-            self.expect_unusual();
             self.lanes.advance(store, &entry, time_ms)?;
         }
         Ok(true)
@@ -486,10 +538,12 @@ impl Ledger {
     /// Removes an admitted entry from the journal.
     pub(super) fn remove(&mut self, store: &mut dyn Store, number: u64) -> Result<Option<JournaledMessage>> {
         let Some(entry) = store.remove(number)? else { return Ok(None) };
-        let is_copy = Pending::delete(store, &entry)? == Some(Standing::Paired);
+        let is_indexed = number <= self.position.indexed;
+        let is_copy = is_indexed && Pending::delete(store, &entry)? == Some(Standing::Paired);
         self.reception.on_space(entry.source);
         let source = self.source_mut(entry.source);
         source.pending = source.pending.saturating_sub(1);
+        source.unindexed = source.unindexed.saturating_sub((!is_indexed).into());
         source.copies = source.copies.saturating_sub(is_copy.into());
         if source.pending == 0 {
             source.stand_in = None;

@@ -10,7 +10,7 @@ use alloy_primitives::{B256, Keccak256};
 use pervade_contracts::batch::{self, Device};
 use pervade_journal::{JournalError, JournaledMessage, Row, Table};
 
-/// The [`Pending`] state of the journal's unsigned entries.
+/// The [`Pending`] state of the journal's unsigned entries that have been indexed.
 const PENDING: Table = Table("stream_pending");
 /// The [`ChainEntry`]s that this gateway has not received.
 pub(super) const REMEMBERED: Table = Table("stream_remembered");
@@ -150,9 +150,6 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// The state of nearly every entry of a sole gateway.
-    pub(super) const USUAL: Self = Self { standing: Standing::Certain, is_uncovered: false, overtaken_at_ms: None };
-
     /// Returns the key of an entry. Copies are listed by source, because they take no other partner.
     fn key(standing: Standing, entry: &JournaledMessage) -> Vec<u8> {
         match standing {

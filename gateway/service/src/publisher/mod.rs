@@ -161,7 +161,7 @@ impl Publisher {
         self.ledger.position.block
     }
 
-    /// Returns the last journal entry that has been compared with the chain.
+    /// Returns the last journal entry that has been admitted. Only the publisher may remove the unsigned ones up to it.
     pub(crate) fn admitted(&self) -> u64 {
         self.ledger.position.admitted
     }
@@ -227,6 +227,7 @@ impl Publisher {
             self.streams.values_mut().for_each(StreamState::reset);
         }
         output.has_more = self.ledger.admit(store, input.vetted_until)?;
+        index_if_needed(store, &mut self.ledger, &self.streams)?;
         self.streams.values_mut().for_each(|stream| stream.turns.tick(now_ms));
 
         let Self { own, sign, ledger, ceiling, stale_routes, streams, .. } = self;
@@ -241,6 +242,7 @@ impl Publisher {
             cx.ledger.current_until = cx.ledger.position.admitted;
         }
         self.routes.update(cx, streams, &self.accounts)?;
+        index_if_needed(cx.store, cx.ledger, streams)?;
 
         let peers = streams.values().filter(|stream| stream.needs_confirmations());
         let bytes_max = PROPOSAL_BYTES_MAX / peers.map(|stream| stream.stream.gateways.len()).sum::<usize>().max(1);
@@ -262,7 +264,10 @@ impl Publisher {
         self.private.retain(|_, queue| queue.is_needed());
         submit(cx, streams, &mut self.signed, &mut self.private, &mut self.served)?;
 
-        if now_ms.abs_diff(self.cleaned_at_ms) >= CLEANUP_MS {
+        // The partner of a remembered chain entry may be waiting to be indexed.
+        if self.ledger.is_index_behind() {
+            output.has_more = true;
+        } else if now_ms.abs_diff(self.cleaned_at_ms) >= CLEANUP_MS {
             self.routes.clean_up(&self.ledger.active_sources(), &mut self.streams);
             if !self.ledger.clean_up(store)? {
                 self.cleaned_at_ms = now_ms;
@@ -326,6 +331,12 @@ impl Publisher {
             self.unexecutable.insert(number, format!("the chain cannot process the message even on its own: {error}"));
         }
     }
+}
+
+/// Indexes a page of entries, unless no batch of another journal can have them.
+fn index_if_needed(store: &mut dyn Store, ledger: &mut Ledger, streams: &BTreeMap<B256, StreamState>) -> Result<()> {
+    ledger.has_peers = streams.values().any(StreamState::has_peers);
+    if ledger.is_index_behind() { ledger.index(store) } else { Ok(()) }
 }
 
 /// Submits one batch of as many streams and queues as possible. Tenants take turns, and so do the batches of each.

@@ -105,6 +105,10 @@ impl Proposals {
 
     /// Returns the verdicts that can be given now.
     pub(super) fn answer(&mut self, cx: &Context<'_>, head: B256) -> Result<Vec<PeerMessage>> {
+        // A message that is not indexed yet would seem to be missing.
+        if cx.ledger.is_index_behind() {
+            return Ok(Vec::new());
+        }
         let state = Mark { number: cx.ledger.position.admitted, time_ms: cx.input.now_ms };
         let is_due = |proposal: &Proposal| {
             let is_outdated = |last: Mark| last.number != state.number || last.time_ms + RECHECK_MS <= state.time_ms;

@@ -3,7 +3,10 @@ use alloy_primitives::B256;
 use pervade_journal::{EntryKind, JournalError, JournaledMessage, Page, Row, Table, Transaction};
 use pervade_private_store::DeviceMessage;
 use prost::Message;
-use std::ops::{ControlFlow, Range};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::{ControlFlow, Range},
+};
 
 pub(super) type Result<T> = std::result::Result<T, JournalError>;
 
@@ -53,6 +56,30 @@ pub(super) fn write(store: &mut dyn Store, table: Table, key: &[u8], value: &imp
 /// Returns a source's first unsigned entry after the number `after`.
 pub(super) fn next_of_source(store: &dyn Store, source: B256, after: u64) -> Result<Option<JournaledMessage>> {
     Ok(store.of_source(EntryKind::Unsigned, source, Page { after, limit: 1 })?.pop())
+}
+
+/// A reader of the unsigned entries of several sources, which searches the journal once per page.
+pub(super) struct SourceReader {
+    page_entries: usize,
+    unread: BTreeMap<B256, VecDeque<JournaledMessage>>,
+}
+
+impl SourceReader {
+    /// The most entries that are read ahead, for all sources together.
+    const AHEAD_MAX: usize = 64;
+
+    pub(super) fn new(sources: usize) -> Self {
+        Self { page_entries: Self::AHEAD_MAX.div_ceil(sources.max(1)), unread: BTreeMap::new() }
+    }
+
+    /// Returns a source's first entry after the number `after`, which must be that of the last one returned, if any.
+    pub(super) fn take(&mut self, store: &dyn Store, source: B256, after: u64) -> Result<Option<JournaledMessage>> {
+        let unread = self.unread.entry(source).or_default();
+        if unread.is_empty() {
+            *unread = store.of_source(EntryKind::Unsigned, source, Page { after, limit: self.page_entries })?.into();
+        }
+        Ok(unread.pop_front())
+    }
 }
 
 /// Returns a thing's first unsigned entry after the number `after`.

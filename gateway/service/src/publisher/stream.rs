@@ -25,7 +25,7 @@ use super::{
     outbound::{self, Member, Outbound, SignerReply},
     pace::Pace,
     signer::Proposals,
-    store::{Result, next_of_source},
+    store::{Result, SourceReader, next_of_source},
     turns::Turns,
 };
 use alloy_primitives::{Address, B256};
@@ -460,7 +460,8 @@ impl StreamState {
         let mut gas = BATCH_GAS;
         let mut bytes = HEADER_BYTES;
         let mut has_more = true;
-        let until = cx.ledger.position.admitted.min(cx.input.vetted_until);
+        let until = cx.ledger.compared().min(cx.input.vetted_until);
+        let mut reader = SourceReader::new(turns.len());
 
         for _ in 0..PAGE_ROWS + turns.len() {
             let Some(source) = turns.pop_front() else {
@@ -468,7 +469,7 @@ impl StreamState {
                 break;
             };
             let Some(span) = spans.get_mut(&source) else { continue };
-            let entry = next_of_source(cx.store, source, span.after)?;
+            let entry = reader.take(cx.store, source, span.after)?;
             let Some(entry) = entry.filter(|entry| entry.number <= span.until.min(until)) else { continue };
             if self.inquiries.holds_back(cx, &entry)? {
                 continue;

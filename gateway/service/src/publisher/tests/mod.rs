@@ -5,6 +5,7 @@ mod chain;
 mod checker;
 mod gateway;
 mod hostile;
+mod index;
 mod scenarios;
 mod signed;
 mod standby;

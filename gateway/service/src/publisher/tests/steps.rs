@@ -2,8 +2,9 @@
 use super::store::MemoryStore;
 use crate::publisher::{
     Capacity, Ingested, Input, Publisher, Route, RouteUpdate, Start,
-    limits::{ABSENT_AFTER_MS, STEP_MS_MAX, URGENT_DELAY_MS, URGENT_PIPELINE_MAX, WAITING_MS_MAX},
+    limits::{ABSENT_AFTER_MS, PAGE_ROWS, STEP_MS_MAX, URGENT_DELAY_MS, URGENT_PIPELINE_MAX, WAITING_MS_MAX},
     matching::ChainEntry,
+    store::Store,
 };
 use alloy_primitives::{Address, B256, Bytes, FixedBytes, keccak256};
 use pervade_bindings::Tenant;
@@ -11,7 +12,7 @@ use pervade_contracts::{
     batch::{self, Batch, Device, Stream},
     limits::TRANSACTION_GAS_MAX,
 };
-use pervade_journal::JournaledMessage;
+use pervade_journal::{JournaledMessage, Table};
 use std::collections::BTreeMap;
 
 const OWN: Address = Address::repeat_byte(0xa1);
@@ -138,6 +139,45 @@ fn signer_waits_longer_for_a_source_that_its_journal_holds_up() {
 }
 
 #[test]
+fn backlog_is_indexed_only_for_a_foreign_batch_and_waits_until_it_has_been_compared() {
+    let mut store = MemoryStore::default();
+    let mut publisher = open(&mut store);
+    let thing = B256::repeat_byte(1);
+    // A batch indexes one page and its step a second one, so the last entry is reached only in the next step.
+    (0..2 * PAGE_ROWS).for_each(|_| store.push(entry(2, Address::ZERO, "other")));
+    store.push(JournaledMessage { is_unique: true, ..entry(1, Address::ZERO, "published") });
+    for _ in 0..3 {
+        let input = input(&store, &publisher, NOW_MS);
+        publisher.step(&mut store, &input).unwrap();
+    }
+    assert_eq!((publisher.admitted(), store.count(Table("stream_pending"))), (store.last_number, Ok(0)));
+
+    let peer = Address::repeat_byte(0xa2);
+    let shared = Stream { owner: Address::ZERO, gateways: vec![OWN, peer], is_quorum: false };
+    let sole = Stream { gateways: vec![OWN], ..shared.clone() };
+    let published = batch::Entry {
+        device: Device::Thing(thing),
+        mapping: B256::ZERO,
+        time_ms: NOW_MS,
+        delay_seconds: 0,
+        possible_duplicate: false,
+        signed: None,
+        payload: Bytes::from_static(b"published"),
+    };
+    let batch = Batch { stream: shared, parent: B256::ZERO, entries: vec![published] };
+    let batches = vec![Ingested { batch, hash: B256::ZERO, submitter: peer, exceptions: BTreeMap::new() }];
+    let route = Ok(Route { stream: sole, tenant: Tenant::Anyone });
+    let routes = vec![RouteUpdate { source: thing, route, covers: 0 }];
+    let first = Input { block: 2, batches, routes, ..input(&store, &publisher, NOW_MS) };
+    assert!(publisher.step(&mut store, &first).unwrap().has_more);
+    assert_eq!(publisher.ledger.compared(), store.last_number - 1);
+
+    let second = input(&store, &publisher, NOW_MS + 5_000);
+    let output = publisher.step(&mut store, &second).unwrap();
+    assert_eq!((output.published, output.submissions.len(), store.entries.len()), (1, 0, 2 * PAGE_ROWS));
+}
+
+#[test]
 fn stores_golden_bytes() {
     let mut store = MemoryStore::default();
     let mut publisher = open(&mut store);
@@ -174,7 +214,7 @@ fn stores_golden_bytes() {
         format!("stream_leaders {id:x} {}", "a2".repeat(20)),
         format!("stream_pending 00{}0000000000000001 0000000000000186a0", content("overtaken")),
         format!("stream_pending 02{thing}0000000000000002 00"),
-        "stream_position  080210021802280138a08d06".to_owned(),
+        "stream_position  080210021802280138a08d064002".to_owned(),
         format!("stream_remembered 00{}00000000000186a00000000000000001 00{thing}", content("new")),
         format!("stream_sources {thing} 08022220{id:x}4801"),
         format!("stream_submitted {id:x}{hash:x} 0a20{}12020102", "00".repeat(32)),
