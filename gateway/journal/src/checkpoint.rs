@@ -3,18 +3,22 @@
 //! A checkpoint takes several commits, so that it needs little free space. It can be interrupted after any of them,
 //! because replaying the log sets every changed row again. Its last commit invalidates the log.
 use super::{
-    FORMAT, JournalError, JournaledMessage, Row, Table,
+    EntryKind, FORMAT, JournalError, JournaledMessage, Row, Table,
+    entry::{source_key, thing_key},
     log::Change,
     recent::RecentEntries,
-    table::{Difference, LayeredTable},
+    table::{Difference, LayeredTable, run_bytes},
 };
+use alloy_primitives::B256;
 use pervade_formats::check_version;
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction};
-use std::{collections::BTreeMap, ops::Bound};
+use redb::{CursorError, Database, ReadableDatabase, ReadableTable, TableDefinition, TableHandle, WriteTransaction};
+use std::{cell::Cell, collections::BTreeMap, ops::Bound};
 
 /// The keys in [`Table::META`] that are never changed through the log.
 const VERSION: &[u8] = b"version";
 const SALT: &[u8] = b"log_salt";
+/// The memory that a stale row of [`Table::BY_THING`] can take while it is being deleted.
+const STALE_ROW_BYTES: usize = size_of::<(B256, u64)>() + run_bytes(size_of::<(B256, u64)>());
 
 pub(super) fn definition(name: &str) -> TableDefinition<'_, &'static [u8], &'static [u8]> {
     TableDefinition::new(name)
@@ -25,6 +29,11 @@ pub(super) struct Tables {
     pub(super) by_name: BTreeMap<String, LayeredTable>,
     /// The entries since the checkpoint. The tables of entries and their indexes have only the earlier ones.
     pub(super) recent: RecentEntries,
+    /// The rows of [`Table::BY_THING`] whose entries have been removed. Entries leave in the order of their numbers, so
+    /// these rows are scattered, and deleting them together and in order is much cheaper.
+    stale_rows: Vec<(B256, u64)>,
+    /// Whether that table has been searched, as only gateways that share a thing do. Stale rows would slow them down.
+    is_searched_by_thing: Cell<bool>,
     database: Database,
 }
 
@@ -49,7 +58,8 @@ impl Tables {
         for table in snapshot.list_tables()? {
             by_name.insert(table.name().to_owned(), LayeredTable::new(snapshot.open_table(definition(table.name()))?)?);
         }
-        Ok((Self { by_name, recent: RecentEntries::default(), database }, salt))
+        let recent = RecentEntries::default();
+        Ok((Self { by_name, recent, stale_rows: Vec::new(), is_searched_by_thing: Cell::new(false), database }, salt))
     }
 
     /// Applies a change. Returns whether the row existed.
@@ -71,8 +81,17 @@ impl Tables {
         self.by_name.get(Table::MESSAGES.0).is_some_and(|table| table.count() > 0)
     }
 
+    /// Notes a search in [`Table::BY_THING`]. Returns whether the search can find rows of removed entries.
+    pub(super) fn start_search_by_thing(&self) -> bool {
+        self.is_searched_by_thing.set(true);
+        !self.stale_rows.is_empty()
+    }
+
     /// Removes an entry. Returns it, unless it was removed before.
     pub(super) fn remove_entry(&mut self, number: u64) -> Result<Option<JournaledMessage>, JournalError> {
+        if self.is_searched_by_thing.get() {
+            self.delete_stale_rows()?;
+        }
         if let Some(entry) = self.recent.remove(number) {
             return Ok(Some(entry));
         }
@@ -83,10 +102,30 @@ impl Tables {
 
     /// Deletes the rows of an entry. Its index rows follow from it, so the log omits them.
     fn delete_rows(&mut self, entry: &JournaledMessage) -> Result<(), JournalError> {
-        for (Table(table), key) in entry.index_keys().chain([(Table::MESSAGES, entry.number.to_be_bytes().into())]) {
-            self.apply(Change { table, key: &key, value: None })?;
+        let has_rows_by_thing = self.by_name.get(Table::BY_THING.0).is_some_and(|table| table.count() > 0);
+        if has_rows_by_thing && entry.kind == EntryKind::Unsigned {
+            self.stale_rows.push((entry.thing, entry.number));
         }
-        Ok(())
+        self.delete(Table::BY_SOURCE, &source_key(entry.kind, entry.source, entry.number))?;
+        self.delete(Table::MESSAGES, &entry.number.to_be_bytes())
+    }
+
+    fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), JournalError> {
+        self.apply(Change { table: table.0, key, value: None }).map(drop)
+    }
+
+    fn delete_stale_rows(&mut self) -> Result<(), JournalError> {
+        let mut stale_rows = std::mem::take(&mut self.stale_rows);
+        // Once a whole backlog has left, every row is stale.
+        if !stale_rows.is_empty()
+            && !self.has_stored_entries()
+            && let Some(table) = self.by_name.get_mut(Table::BY_THING.0)
+        {
+            table.hide_all();
+            return Ok(());
+        }
+        stale_rows.sort_unstable();
+        stale_rows.into_iter().try_for_each(|(thing, number)| self.delete(Table::BY_THING, &thing_key(thing, number)))
     }
 
     /// Applies the encoded changes of a chunk of the log.
@@ -113,12 +152,14 @@ impl Tables {
 
     /// Returns the memory of the changes since the checkpoint.
     pub(super) fn changed_bytes(&self) -> usize {
-        self.recent.bytes() + self.by_name.values().map(|table| table.bytes).sum::<usize>()
+        let stale_bytes = self.stale_rows.len() * STALE_ROW_BYTES;
+        self.recent.bytes() + stale_bytes + self.by_name.values().map(|table| table.bytes).sum::<usize>()
     }
 
     /// Writes the changes to the database, `changes_max` in each commit. All of them must be durable in the log.
-    pub(super) fn checkpoint(self, changes_max: usize) -> Result<Database, JournalError> {
-        let Self { by_name, recent, database } = self;
+    pub(super) fn checkpoint(mut self, changes_max: usize) -> Result<Database, JournalError> {
+        self.delete_stale_rows()?;
+        let Self { by_name, recent, database, .. } = self;
         // This ends the snapshot, which would keep freed pages from being reused.
         let mut differences: Vec<(String, Difference)> =
             by_name.into_iter().map(|(name, table)| (name, table.difference)).collect();
@@ -140,15 +181,17 @@ impl Tables {
             for of_table in part.chunk_by(|first, second| first.0 == second.0) {
                 let Some((name, _)) = of_table.first() else { continue };
                 let mut table = transaction.open_table(definition(name))?;
+                let mut rows = Vec::new();
                 for (_, edit) in of_table {
                     match edit {
-                        Edit::Insert(row) => drop(table.insert(row.key.as_slice(), row.value.as_slice())?),
+                        Edit::Insert(row) => rows.push(row),
                         Edit::Delete { start, end } => {
                             let run = (Bound::Included(*start), end.map_or(Bound::Unbounded, Bound::Excluded));
                             table.retain_in(run, |_, _| false)?;
                         }
                     }
                 }
+                insert_rows(&mut table, &rows)?;
             }
             if edits.peek().is_none() {
                 return restart_log(transaction).map(|_| database);
@@ -165,6 +208,24 @@ enum Edit<'a> {
         start: &'a [u8],
         end: Option<&'a [u8]>,
     },
+}
+
+/// Inserts or replaces rows. Ascending rows with no stored row between them share one search, and fill whole pages.
+fn insert_rows(table: &mut redb::Table<'_, &'static [u8], &'static [u8]>, rows: &[&Row]) -> Result<(), JournalError> {
+    let mut rows = rows.iter().copied().peekable();
+    while let Some(first) = rows.next() {
+        table.insert(first.key.as_slice(), first.value.as_slice())?;
+        let mut cursor = table.lower_bound_mut(Bound::Excluded(first.key.as_slice()))?;
+        while let Some(row) = rows.peek() {
+            match cursor.insert_before(row.key.as_slice(), row.value.as_slice()) {
+                Ok(()) => rows.next(),
+                Err(CursorError::UnorderedKey) => break,
+                Err(error) => return Err(error.into()),
+            };
+        }
+        cursor.close()?;
+    }
+    Ok(())
 }
 
 /// Commits a transaction with a new salt, and returns that.

@@ -1,5 +1,5 @@
 //! The messages in the journal and their encoding.
-use super::{JournalError, Table};
+use super::JournalError;
 use alloy_primitives::{Address, B256, Bytes};
 use pervade_bindings::{Tenant, Variables};
 use prost::Message;
@@ -147,13 +147,6 @@ impl JournaledMessage {
         self.source.concat_const(self.feed.to_be_bytes().into())
     }
 
-    /// Returns the keys under which the database indexes the entry.
-    pub(super) fn index_keys(&self) -> impl Iterator<Item = (Table, Vec<u8>)> + use<> {
-        let by_source = (Table::BY_SOURCE, source_key(self.kind, self.source, self.number));
-        let by_thing = || (Table::BY_THING, thing_key(self.thing, self.number));
-        [by_source].into_iter().chain((self.kind == EntryKind::Unsigned).then(by_thing))
-    }
-
     /// Returns the bytes that the entry takes from its tenant's share.
     pub(super) fn charged_bytes(&self) -> u64 {
         (self.encoded_len() as u64).saturating_add(INDEX_BYTES)
@@ -281,12 +274,12 @@ impl<F: FnMut(&[u8])> FieldWriter<F> {
     }
 }
 
-/// Returns a key of [`Table::BY_SOURCE`].
+/// Returns a key of [`super::Table::BY_SOURCE`].
 pub(super) fn source_key(kind: EntryKind, source: B256, number: u64) -> Vec<u8> {
     [&[kind as u8], source.as_slice(), &number.to_be_bytes()].concat()
 }
 
-/// Returns a key of [`Table::BY_THING`].
+/// Returns a key of [`super::Table::BY_THING`].
 pub(super) fn thing_key(thing: B256, number: u64) -> Vec<u8> {
     [thing.as_slice(), &number.to_be_bytes()].concat()
 }

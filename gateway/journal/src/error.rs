@@ -56,4 +56,4 @@ macro_rules! storage_errors {
 }
 
 storage_errors!(std::io::Error, redb::StorageError, redb::TableError, redb::TransactionError);
-storage_errors!(redb::CommitError, redb::DatabaseError, redb::CompactionError);
+storage_errors!(redb::CommitError, redb::DatabaseError, redb::CompactionError, redb::CursorError);

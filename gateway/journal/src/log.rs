@@ -12,6 +12,8 @@ use super::{JournalError, JournaledMessage, Table, medium::Medium, synced_end::S
 /// The unit in which the log is written.
 pub(super) const PAGE_BYTES: usize = 4_096;
 const HEADER_BYTES: usize = 16;
+/// The memory that is kept for the changes of the next commit, so that they are not copied while they grow.
+const KEPT_BYTES_MAX: usize = 1 << 20;
 const CORRUPT: JournalError = JournalError::Corrupt("log");
 pub(super) static CRC: crc::Crc<u32, crc::Table<16>> = crc::Crc::<u32, crc::Table<16>>::new(&crc::CRC_32_ISCSI);
 
@@ -109,12 +111,17 @@ impl Log {
     pub(super) fn sync(&mut self, medium: &mut dyn Medium) -> Result<(), JournalError> {
         let body = snap::raw::Encoder::new().compress_vec(&self.unsynced).map_err(std::io::Error::from)?;
         let fields = [body.len() as u32, CRC.checksum(&body)].map(u32::to_be_bytes);
-        let mut chunk = [self.salt.to_be_bytes().as_slice(), fields.as_flattened(), &body].concat();
-        chunk.resize(chunk.len().next_multiple_of(PAGE_BYTES), 0);
+        let chunk_bytes = (HEADER_BYTES + body.len()).next_multiple_of(PAGE_BYTES);
+        let mut chunk = Vec::with_capacity(chunk_bytes);
+        for part in [self.salt.to_be_bytes().as_slice(), fields.as_flattened(), &body] {
+            chunk.extend_from_slice(part);
+        }
+        chunk.resize(chunk_bytes, 0);
         medium.write_log(self.bytes as u64, &chunk)?;
         self.bytes += chunk.len();
         medium.note_synced_end(SyncedEnd { salt: self.salt, bytes: self.bytes as u64 });
-        self.unsynced = Vec::new();
+        self.unsynced.clear();
+        self.unsynced.shrink_to(KEPT_BYTES_MAX);
         Ok(())
     }
 }

@@ -2,10 +2,16 @@
 use super::JournalError;
 use redb::{ReadOnlyTable, ReadableTable, ReadableTableMetadata};
 use smallvec::SmallVec;
-use std::{borrow::Cow, collections::BTreeMap, ops::Bound};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, VecDeque},
+    ops::Bound,
+};
 
 /// The memory that a changed row takes in addition to its bytes.
 const ROW_BYTES: usize = 96;
+/// The number of stored keys that one search reads while rows are deleted in order.
+const KEYS_AHEAD: usize = 64;
 
 /// A key that lies in the tree's nodes, so that a search follows no pointers. Those of the publisher's rows fit.
 type Key = SmallVec<[u8; 40]>;
@@ -13,6 +19,11 @@ type Key = SmallVec<[u8; 40]>;
 type Value = SmallVec<[u8; 16]>;
 
 pub(super) type StoredTable = ReadOnlyTable<&'static [u8], &'static [u8]>;
+
+/// Returns the memory of a hidden run whose keys have a length.
+pub(super) const fn run_bytes(key_bytes: usize) -> usize {
+    ROW_BYTES + 2 * key_bytes
+}
 
 /// The difference between a table and its checkpoint. A row that is added and deleted in between leaves no trace.
 #[derive(Default)]
@@ -30,6 +41,8 @@ pub(super) struct LayeredTable {
     last_key: Vec<u8>,
     /// The number of stored rows that are not hidden.
     visible: u64,
+    /// Consecutive stored keys that follow the last hidden row, so that a run of deletions needs few searches.
+    ahead: VecDeque<Key>,
     pub(super) difference: Difference,
     /// An upper bound on the memory of the difference.
     pub(super) bytes: usize,
@@ -82,20 +95,39 @@ impl LayeredTable {
     /// Hides a stored row. Returns whether it was visible.
     fn hide(&mut self, key: &[u8]) -> Result<bool, JournalError> {
         let Some(stored) = self.stored_with(key) else { return Ok(false) };
-        let mut rows = stored.range((Bound::Included(key), Bound::Unbounded))?;
-        if rows.next().transpose()?.is_none_or(|(first, _)| first.value() != key) {
+        // A run ends at the next stored key, so that one is needed as well.
+        let is_in_order = self.ahead.front().is_some_and(|first| first.as_slice() == key);
+        if !is_in_order || self.ahead.len() < 2 {
+            let mut ahead = VecDeque::new();
+            let count = if is_in_order { KEYS_AHEAD } else { 2 };
+            for row in stored.range((Bound::Included(key), Bound::Unbounded))?.take(count) {
+                let (stored_key, _) = row?;
+                ahead.push_back(Key::from_slice(stored_key.value()));
+            }
+            self.ahead = ahead;
+        }
+        if self.ahead.pop_front().is_none_or(|first| first.as_slice() != key) {
             return Ok(false);
         }
-        let next = rows.next().transpose()?.map(|(key, _)| key.value().to_vec());
-        drop(rows);
+
+        let next = self.ahead.front().map(|next| next.to_vec());
         let hidden = &mut self.difference.hidden;
         let end = next.as_ref().and_then(|next| hidden.remove(next)).unwrap_or(next);
         match hidden.range_mut::<[u8], _>((Bound::Unbounded, Bound::Excluded(key))).next_back() {
             Some((_, previous_end)) if previous_end.as_deref() == Some(key) => *previous_end = end,
-            _ => drop(hidden.insert(key.to_vec(), end)),
+            _ => {
+                hidden.insert(key.to_vec(), end);
+                self.bytes += run_bytes(key.len());
+            }
         }
-        (self.visible, self.bytes) = (self.visible - 1, self.bytes + ROW_BYTES + 2 * key.len());
+        self.visible -= 1;
         Ok(true)
+    }
+
+    /// Hides all stored rows, without reading them.
+    pub(super) fn hide_all(&mut self) {
+        self.difference.hidden = BTreeMap::from([(Vec::new(), None)]);
+        self.visible = 0;
     }
 
     /// Passes the rows from `start` on to `visit` in order, for as long as it returns `true`.

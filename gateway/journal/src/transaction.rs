@@ -195,14 +195,19 @@ impl<'a> Transaction<'a> {
             Selection::Source(kind, source) => (Table::BY_SOURCE, source_key(kind, source, after)),
             Selection::Thing(thing) => (Table::BY_THING, thing_key(thing, after)),
         };
+        let has_stale_rows = matches!(selection, Selection::Thing(_)) && self.tables.start_search_by_thing();
         // Every key ends with a number.
         let (prefix, _) = after.split_at(after.len() - size_of::<u64>());
         self.scan(table, prefix, Some(&after), usize::MAX, |key, value| {
             let number = u64::from_be_bytes(*key.last_chunk().ok_or(JournalError::Corrupt("index"))?);
-            Ok(visit(match selection {
-                Selection::All => JournaledMessage::decode(number, value)?,
-                _ => self.tables.stored_entry(number)?.ok_or(JournalError::Corrupt("index"))?,
-            }))
+            if matches!(selection, Selection::All) {
+                return Ok(visit(JournaledMessage::decode(number, value)?));
+            }
+            match self.tables.stored_entry(number)? {
+                Some(entry) => Ok(visit(entry)),
+                None if has_stale_rows => Ok(true),
+                None => Err(JournalError::Corrupt("index")),
+            }
         })
     }
 

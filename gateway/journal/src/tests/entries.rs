@@ -149,6 +149,36 @@ async fn checkpoint_writes_the_rows_of_release_0_4_0() {
 }
 
 #[tokio::test]
+async fn database_has_the_rows_of_exactly_the_remaining_entries_after_each_checkpoint() {
+    let (seed, mut rng) = seeded();
+    let disk = Disk::new(seed);
+    let mut model = BTreeMap::new();
+    // Nothing is searched by thing, so the rows of that index stay until the checkpoint.
+    for share in [0.0, 0.3, 0.95, 1.0, 0.5, 1.0] {
+        let journal = open(&disk, u64::MAX);
+        let leaving = Vec::from_iter(model.extract_if(.., |_, _| rng.random_bool(share)).map(|(number, _)| number));
+        let numbers = (journal.last_number() + 1..).take(200);
+        let entries = Vec::from_iter(numbers.map(|number| JournaledMessage { number, ..random_entry(&mut rng) }));
+        model.extend(entries.iter().map(|entry| (entry.number, entry.clone())));
+        commit(&journal, entries).await;
+        journal.remove(leaving).await.unwrap();
+        journal.checkpoint().await;
+        drop(journal);
+
+        let mut expected = [(); 3].map(|()| BTreeSet::new());
+        for (number, entry) in &model {
+            expected[0].insert(format!("{number:016x} {}", hex::encode(entry.encode())));
+            expected[1].insert(format!("{:02x}{:x}{number:016x} ", entry.kind as u8, entry.source));
+            if entry.kind == EntryKind::Unsigned {
+                expected[2].insert(format!("{:x}{number:016x} ", entry.thing));
+            }
+        }
+        let stored = [Table::MESSAGES, Table::BY_SOURCE, Table::BY_THING].map(|table| stored_rows(&disk, table));
+        assert_eq!(stored, expected.map(Vec::from_iter));
+    }
+}
+
+#[tokio::test]
 async fn checkpoint_waits_for_a_backlog_until_the_log_is_at_its_limit() {
     for (entries, has_reserve, log_bytes) in [
         (BACKLOG_ENTRIES_MIN - 1, true, CHECKPOINT_BYTES),
