@@ -1,8 +1,5 @@
 //! Builds and signs EIP-1559 transactions.
-use crate::{
-    Key, KeyError,
-    key::{coordinates, recoverable},
-};
+use crate::{Key, KeyError, key::coordinates};
 use alloc::vec::Vec;
 use alloy_consensus::{SignableTransaction, TxEip1559};
 use alloy_primitives::{Address, B256, Bytes, Signature, TxKind, U256, keccak256};
@@ -114,7 +111,7 @@ impl<K: Key> Account<K> {
             input: call.input.clone(),
             ..TxEip1559::default()
         };
-        let signature = recoverable(&self.key, &transaction.signature_hash())?;
+        let signature = self.key.sign_recoverable(&transaction.signature_hash())?;
         let signature = Signature::from_raw_array(&signature).map_err(|_| KeyError::WrongSignature)?;
         let signed = transaction.into_signed(signature);
         let mut raw = Vec::with_capacity(signed.eip2718_encoded_length());

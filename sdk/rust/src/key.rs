@@ -28,6 +28,22 @@ pub trait Key {
     fn sign_message(&self, _message: &[u8]) -> Result<[u8; 64], KeyError> {
         Err(KeyError::DigestsOnly)
     }
+    /// Signs a 32-byte digest with a secp256k1 key, and returns Ethereum's `r ‖ s ‖ v`, with a low `s` and a `v` of 27
+    /// or 28.
+    ///
+    /// The default implementation derives both from [`Self::sign`], because secure elements provide neither. That costs
+    /// several times as much as the signature, so a key that knows its recovery ID should override it.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Self::sign`], or [`KeyError::NotSecp256k1`] if the key is on another curve.
+    fn sign_recoverable(&self, digest: &B256) -> Result<[u8; 65], KeyError> {
+        let public_key = verifying_key(self)?;
+        let signature = Signature::from_slice(&self.sign(digest)?).map_err(|_| KeyError::WrongSignature)?;
+        let signature = signature.normalize_s().unwrap_or(signature);
+        let id = RecoveryId::trial_recovery_from_prehash(&public_key, digest.as_slice(), &signature)
+            .map_err(|_| KeyError::WrongSignature)?;
+        Ok(with_recovery_id(&signature, id))
+    }
 }
 
 impl<K: Key + ?Sized> Key for &K {
@@ -46,27 +62,25 @@ impl<K: Key + ?Sized> Key for &K {
     fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
         (**self).sign_message(message)
     }
+
+    fn sign_recoverable(&self, digest: &B256) -> Result<[u8; 65], KeyError> {
+        (**self).sign_recoverable(digest)
+    }
 }
 
-/// Returns a secp256k1 signature in Ethereum's format, with a low `s` and a recovery byte `v` of 27 or 28. Secure
-/// elements provide neither.
-pub(crate) fn recoverable(key: &impl Key, digest: &B256) -> Result<[u8; 65], KeyError> {
-    let public_key = verifying_key(key)?;
-    let signature = Signature::from_slice(&key.sign(digest)?).map_err(|_| KeyError::WrongSignature)?;
-    let signature = signature.normalize_s().unwrap_or(signature);
-    let id = RecoveryId::trial_recovery_from_prehash(&public_key, digest.as_slice(), &signature)
-        .map_err(|_| KeyError::WrongSignature)?;
+/// Returns a secp256k1 signature in Ethereum's format.
+pub(crate) fn with_recovery_id(signature: &Signature, id: RecoveryId) -> [u8; 65] {
     let mut bytes = [0; 65];
     let (rs, v) = bytes.split_at_mut(64);
     rs.copy_from_slice(&signature.to_bytes());
     v.fill(RECOVERY_ID_OFFSET.saturating_add(id.to_byte()));
-    Ok(bytes)
+    bytes
 }
 
 /// Returns a device signature in the format that the chain verifies.
 pub(crate) fn signature(key: &impl Key, digest: &B256) -> Result<Bytes, KeyError> {
     match key.key_type() {
-        KeyType::Secp256k1 => Ok(Bytes::copy_from_slice(&recoverable(key, digest)?)),
+        KeyType::Secp256k1 => Ok(Bytes::copy_from_slice(&key.sign_recoverable(digest)?)),
         _ => Ok(Bytes::copy_from_slice(&key.sign(digest)?)),
     }
 }
@@ -78,7 +92,7 @@ pub(crate) fn coordinates(key: &impl Key) -> Result<[u8; 64], KeyError> {
     coordinates.and_then(|coordinates| coordinates.try_into().ok()).ok_or(KeyError::Malformed)
 }
 
-fn verifying_key(key: &impl Key) -> Result<VerifyingKey, KeyError> {
+fn verifying_key(key: &(impl Key + ?Sized)) -> Result<VerifyingKey, KeyError> {
     if key.key_type() != KeyType::Secp256k1 {
         return Err(KeyError::NotSecp256k1);
     }

@@ -1,5 +1,5 @@
 //! In-memory keys, for devices without a secure element.
-use crate::{Key, KeyError};
+use crate::{Key, KeyError, key::with_recovery_id};
 use alloy_primitives::{B256, Bytes};
 use ed25519_dalek::Signer;
 use k256::ecdsa::signature::hazmat::PrehashSigner;
@@ -58,6 +58,12 @@ impl Key for Secp256k1Key {
             self.0.sign_prehash(digest.as_slice()).map_err(|_| KeyError::Device("signing failed"))?;
         Ok(signature.to_bytes().into())
     }
+
+    fn sign_recoverable(&self, digest: &B256) -> Result<[u8; 65], KeyError> {
+        let (signature, id) =
+            self.0.sign_prehash_recoverable(digest.as_slice()).map_err(|_| KeyError::Device("signing failed"))?;
+        Ok(with_recovery_id(&signature, id))
+    }
 }
 
 impl Key for P256Key {
@@ -91,5 +97,38 @@ impl Key for Ed25519Key {
 
     fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
         Ok(self.0.sign(message).to_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloy_primitives::keccak256;
+
+    /// A key that does not know its recovery IDs.
+    struct SecureElement(Secp256k1Key);
+
+    impl Key for SecureElement {
+        fn key_type(&self) -> KeyType {
+            self.0.key_type()
+        }
+
+        fn public_key(&self) -> Bytes {
+            self.0.public_key()
+        }
+
+        fn sign(&self, digest: &B256) -> Result<[u8; 64], KeyError> {
+            self.0.sign(digest)
+        }
+    }
+
+    #[test]
+    fn recovery_id_equals_the_one_found_by_trial() {
+        for seed in 0..16_u8 {
+            let element = SecureElement(Secp256k1Key::new(&keccak256([seed])).unwrap());
+            let digest = keccak256([seed, seed]);
+            let by_trial = element.sign_recoverable(&digest).unwrap();
+            assert_eq!(element.0.sign_recoverable(&digest).unwrap(), by_trial, "seed {seed}");
+        }
     }
 }

@@ -144,6 +144,10 @@ impl Key for MemoryKey {
     fn sign_message(&self, message: &[u8]) -> Result<[u8; 64], KeyError> {
         self.key().sign_message(message)
     }
+
+    fn sign_recoverable(&self, digest: &B256) -> Result<[u8; 65], KeyError> {
+        self.key().sign_recoverable(digest)
+    }
 }
 
 pub(super) fn new(args: &NewArgs) -> Result<(), CliError> {
