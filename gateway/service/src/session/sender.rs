@@ -18,7 +18,7 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_signer::SignerSync;
 use alloy_sol_types::SolCall;
 use pervade_bindings::Tenant;
-use pervade_contracts::{Custody, IThings, batch, digest};
+use pervade_contracts::{Custody, IThings, digest};
 use pervade_link::Head;
 use schnellru::{ByLength, LruMap};
 use std::time::Instant;
@@ -274,11 +274,6 @@ impl TransactionSender {
         purpose: TransactionPurpose,
         label: TransactionLabel,
     ) -> Result<B256, GatewayError> {
-        if matches!(purpose, TransactionPurpose::Ingest(batch) if !batch.is_signed())
-            && let Ok(ingest) = IThings::ingestCall::abi_decode(&call.input)
-        {
-            self.spending.batches.insert(batch::hash(&ingest.batch), ingest.batch);
-        }
         let hash = self.transactions.send(&context.chain, &context.head, call, purpose).await?;
         tracing::debug!(kind = label.kind, id = %label.id, %hash, "transaction sent");
         count_report("sent");

@@ -61,6 +61,9 @@ pub(super) async fn submit(
             gas_limit(estimate).min(gas_max)
         }
     };
+    if !submission.id.is_signed() && !submission.is_private {
+        sender.spending.batches.insert(submission.id.hash, submission.encoded.clone());
+    }
     let call = Call::things(calldata(submission, submission.confirmations.concat().into()), Some(gas));
     let label = TransactionLabel { kind: "batch", id: U256::from(submission.entries), tenant: submission.tenant };
     let error = match sender.send(context, call, TransactionPurpose::Ingest(submission.id), label).await {
