@@ -2,7 +2,7 @@
 use crate::{
     GatewayError,
     chain::ThingsLog,
-    keys::KeyCache,
+    keys::{Authenticity, KeyCache},
     publisher::{Screening, SignedMember, SignedOutcome},
     session::{
         SessionContext,
@@ -48,23 +48,31 @@ impl Screener {
         let (known, ()) = tokio::join!(look_up(context, &suspects), self.keys.read(&context.chain, things));
         let known = known?;
 
+        // A message that is on chain needs no verification.
+        let is_published = |index: usize| known.get(&index) == Some(&Screening::Published);
+        let unpublished = members.iter().enumerate().filter(|(index, _)| !is_published(*index));
+        let (indexes, messages): (Vec<_>, Vec<_>) = unpublished.map(|(index, member)| (index, &member.message)).unzip();
+        let verified = self.keys.verify(&messages, context.chain.domain).await;
+        let verified = BTreeMap::from_iter(indexes.into_iter().zip(verified));
+
         let mut results = Vec::new();
         for (index, member) in members.iter().enumerate() {
-            let known = known.get(&index).copied();
-            let domain = context.chain.domain;
-            results.push(if known == Some(Screening::Reused) && self.keys.may_be_genuine(&member.message, domain) {
-                Screening::Reused
-            } else if known.is_some() {
-                count_messages("duplicate", 1);
-                Screening::Published
-            } else if !self.keys.has(member.message.thing) || self.keys.verify(&member.message, domain) {
-                Screening::Passed
-            } else {
-                self.until_seconds = context.journal.now_ms() / 1_000 + CLOCK_SKEW_MAX.as_secs() + 1;
-                Screening::Mismatch
+            results.push(match (known.get(&index), verified.get(&index)) {
+                (Some(Screening::Reused), Some(Authenticity::Genuine | Authenticity::Unknown)) => Screening::Reused,
+                (Some(_), _) => {
+                    count_messages("duplicate", 1);
+                    Screening::Published
+                }
+                (None, Some(Authenticity::Genuine)) => {
+                    self.keys.note_verified(&member.message);
+                    Screening::Passed
+                }
+                (None, Some(Authenticity::Unknown) | None) => Screening::Passed,
+                (None, Some(Authenticity::Mismatch)) => {
+                    self.until_seconds = context.journal.now_ms() / 1_000 + CLOCK_SKEW_MAX.as_secs() + 1;
+                    Screening::Mismatch
+                }
             });
-            // Signature verification is slow, so yield to other tasks.
-            tokio::task::consume_budget().await;
         }
         Ok(results)
     }
