@@ -12,7 +12,7 @@ use std::{
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::TcpStream,
-    time::{Instant, Sleep, sleep},
+    time::{Instant, Sleep, sleep_until},
 };
 
 /// The number of reads within [`BUSY_TIME`] at which a connection is busy. A write restarts the count, so that a broker
@@ -20,7 +20,9 @@ use tokio::{
 const BUSY_READS: u32 = 32;
 const BUSY_TIME: Duration = Duration::from_millis(16);
 /// The pause after a read that has emptied a busy socket.
-const PAUSE: Duration = Duration::from_millis(1);
+const PAUSE: Duration = Duration::from_millis(4);
+/// The length to which a write cuts that pause, because the broker may have been waiting for acknowledgments.
+const PAUSE_WITH_WRITE: Duration = Duration::from_millis(1);
 
 enum Socket {
     Registered(TcpStream),
@@ -47,12 +49,29 @@ impl Activity {
     }
 }
 
+/// The wait before the next read of a polled socket.
+struct Pause {
+    since: Instant,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl Pause {
+    fn start() -> Self {
+        let since = Instant::now();
+        Self { since, timer: Box::pin(sleep_until(since + PAUSE)) }
+    }
+
+    fn on_write(&mut self) {
+        self.timer.as_mut().reset(self.since + PAUSE_WITH_WRITE);
+    }
+}
+
 /// The connection. One task must do both its reads and its writes.
 pub(crate) struct CoalescingStream {
     socket: Socket,
     activity: Activity,
     /// The pause before the next read of a polled socket, unless the last read has filled its buffer.
-    pause: Option<Pin<Box<Sleep>>>,
+    pause: Option<Pause>,
 }
 
 impl CoalescingStream {
@@ -65,12 +84,13 @@ impl CoalescingStream {
             Socket::Registered(stream) => Socket::Polled(stream.into_std()?),
             other => other,
         };
-        self.pause = Some(Box::pin(sleep(PAUSE)));
+        self.pause = Some(Pause::start());
         Ok(())
     }
 
     /// Returns the socket, which is registered again if it was polled.
     fn registered(&mut self) -> io::Result<Pin<&mut TcpStream>> {
+        self.pause = None;
         self.socket = match std::mem::replace(&mut self.socket, Socket::Closed) {
             Socket::Polled(stream) => Socket::Registered(TcpStream::from_std(stream)?),
             other => other,
@@ -87,7 +107,7 @@ impl AsyncRead for CoalescingStream {
         let this = self.get_mut();
         if let Socket::Polled(stream) = &mut this.socket {
             if let Some(pause) = &mut this.pause {
-                ready!(pause.as_mut().poll(context));
+                ready!(pause.timer.as_mut().poll(context));
             }
             // A socket that is never empty must not keep the thread from its other tasks.
             let budget = ready!(tokio::task::coop::poll_proceed(context));
@@ -96,7 +116,7 @@ impl AsyncRead for CoalescingStream {
                 read => {
                     budget.made_progress();
                     buffer.advance(read?);
-                    this.pause = (buffer.remaining() > 0).then(|| Box::pin(sleep(PAUSE)));
+                    this.pause = (buffer.remaining() > 0).then(Pause::start);
                     return Poll::Ready(Ok(()));
                 }
             }
@@ -115,6 +135,9 @@ impl AsyncRead for CoalescingStream {
 impl AsyncWrite for CoalescingStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.activity.reads = 0;
+        if let Some(pause) = &mut self.pause {
+            pause.on_write();
+        }
         if let Socket::Polled(stream) = &mut self.socket {
             match stream.write(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -160,9 +183,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn write_shortens_the_pause() {
+        let (mut near, _far) = polled().await;
+        let length = |near: &CoalescingStream| near.pause.as_ref().map(|pause| pause.timer.deadline() - pause.since);
+        assert_eq!(length(&near), Some(PAUSE));
+        for _ in 0..2 {
+            near.write_u8(7).await.unwrap();
+            assert_eq!(length(&near), Some(PAUSE_WITH_WRITE));
+        }
+    }
+
+    #[tokio::test]
     async fn silent_socket_returns_to_the_reactor() {
         let (mut near, mut far) = polled().await;
-        near.pause.as_mut().unwrap().await;
+        near.pause.as_mut().unwrap().timer.as_mut().await;
         assert!(near.read_u8().now_or_never().is_none() && matches!(near.socket, Socket::Registered(_)));
         far.write_u8(7).await.unwrap();
         assert_eq!(near.read_u8().await.unwrap(), 7);

@@ -3,6 +3,7 @@
 use crate::{error::Failure, identity::Variables, limits::NAME_LEVELS_MAX, thing::Form};
 use pervade_contracts::fleet::split_placeholder;
 use serde::Deserialize;
+use std::borrow::Cow;
 
 /// The form term that gives the number of topic levels that the last placeholder may span. It defaults to 1.
 pub const NAME_LEVELS_TERM: &str = "pervade:nameLevels";
@@ -97,9 +98,9 @@ impl TopicFilter {
                 }
                 Level::Any => {}
                 Level::Variable { before, name, after } => {
-                    let mut text = text.to_owned();
+                    let mut text = Cow::Borrowed(text);
                     for _ in 1..if Some(position) == last { span } else { 1 } {
-                        text.extend(["/", texts.next()?]);
+                        text.to_mut().extend(["/", texts.next()?]);
                     }
                     let value = text.strip_prefix(before.as_str())?.strip_suffix(after.as_str())?;
                     match variables.iter().find(|(known, _)| known == name) {
