@@ -4,7 +4,6 @@
 //! WebSocket message: a byte of flags, then the data. The compressed parts of one direction form a single DEFLATE stream
 //! (RFC 1951) that is flushed after each part, so that recurring names and values cost a few bits.
 use crate::Channel;
-use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress};
 use futures_util::{SinkExt, StreamExt};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{io, time::Duration};
@@ -17,6 +16,7 @@ use tokio_tungstenite::{
     WebSocketStream,
     tungstenite::{Message, protocol::WebSocketConfig},
 };
+use zlib_rs::{Deflate, DeflateFlush, Inflate, InflateFlush};
 
 /// The WebSocket subprotocol, which includes the version of the messages.
 pub const PROTOCOL: &str = "pervade-gateway.1";
@@ -32,8 +32,10 @@ const FAILOVER_KEEPALIVES: [Duration; 2] = [Duration::from_secs(4); 2];
 const PART_BYTES_MAX: usize = 16 << 10;
 /// The maximum size of a WebSocket message, which leaves space for a part that compression has enlarged.
 const FRAME_BYTES_MAX: usize = 2 * PART_BYTES_MAX;
-/// The lowest level that finds the repetitions between messages.
-const COMPRESSION: Compression = Compression::new(3);
+/// The lowest level that finds the repetitions in hexadecimal text. At level 3, a large batch takes a tenth more bytes.
+const COMPRESSION_LEVEL: i32 = 4;
+/// The base-2 logarithm of DEFLATE's largest window.
+const WINDOW_BITS: u8 = 15;
 const COMPRESSED: u8 = 1;
 const LAST: u8 = 2;
 
@@ -161,40 +163,56 @@ pub async fn pump_with_failover<Out: Wire, In: Wire>(
     }
 }
 
-struct Encoder(Compress);
+struct Encoder {
+    stream: Deflate,
+    /// The space for one compressed part.
+    buffer: Vec<u8>,
+}
 
 impl Encoder {
     fn new() -> Self {
-        Self(Compress::new(COMPRESSION, false))
+        Self { stream: Deflate::new(COMPRESSION_LEVEL, false, WINDOW_BITS), buffer: vec![0; FRAME_BYTES_MAX] }
     }
 
     fn frame(&mut self, part: &[u8], flags: u8) -> io::Result<Vec<u8>> {
-        let mut frame = Vec::with_capacity(FRAME_BYTES_MAX);
-        frame.push(flags);
-        if flags & COMPRESSED == 0 {
-            frame.extend_from_slice(part);
-        } else {
-            self.0.compress_vec(part, &mut frame, FlushCompress::Sync)?;
-        }
-        Ok(frame)
+        let data = if flags & COMPRESSED == 0 { part } else { self.deflate(part)? };
+        Ok([[flags].as_slice(), data].concat())
+    }
+
+    fn deflate(&mut self, part: &[u8]) -> io::Result<&[u8]> {
+        let start = self.stream.total_out();
+        self.stream
+            .compress(part, &mut self.buffer, DeflateFlush::SyncFlush)
+            .map_err(|error| io::Error::other(error.as_str()))?;
+        Ok(self.buffer.get(..(self.stream.total_out() - start) as usize).unwrap_or_default())
     }
 }
 
 struct Decoder {
-    stream: Decompress,
+    stream: Inflate,
+    /// The space for one decompressed part, and for one more byte, which shows that the part is too large.
+    buffer: Vec<u8>,
     message: Vec<u8>,
     bytes_max: usize,
 }
 
 impl Decoder {
     fn new(bytes_max: usize) -> Self {
-        Self { stream: Decompress::new(false), message: Vec::new(), bytes_max }
+        let stream = Inflate::new(false, WINDOW_BITS);
+        Self { stream, buffer: vec![0; PART_BYTES_MAX + 1], message: Vec::new(), bytes_max }
     }
 
     /// Adds a frame, and returns the message that it completes.
     fn push(&mut self, frame: &[u8], meter: &impl Meter) -> io::Result<Option<Vec<u8>>> {
-        let (flags, data) = frame.split_first().ok_or_else(|| io::Error::other("a frame is empty"))?;
-        let part = if flags & COMPRESSED == 0 { data.to_vec() } else { self.inflate(data)? };
+        let (flags, mut part) = frame.split_first().ok_or_else(|| io::Error::other("a frame is empty"))?;
+        if flags & COMPRESSED != 0 {
+            let start = self.stream.total_out();
+            self.stream
+                .decompress(part, &mut self.buffer, InflateFlush::SyncFlush)
+                .map_err(|error| io::Error::other(format!("a part cannot be decompressed: {}", error.as_str())))?;
+            part = self.buffer.get(..(self.stream.total_out() - start) as usize).unwrap_or_default();
+        }
+
         if part.len() > PART_BYTES_MAX || self.message.len() + part.len() > self.bytes_max {
             return Err(io::Error::other(format!(
                 "a part is too large, or a message exceeds {} bytes",
@@ -202,23 +220,8 @@ impl Decoder {
             )));
         }
         meter.received(part.len())?;
-        self.message.extend_from_slice(&part);
+        self.message.extend_from_slice(part);
         Ok((flags & LAST != 0).then(|| std::mem::take(&mut self.message)))
-    }
-
-    /// Decompresses a part, and stops one byte after its limit.
-    fn inflate(&mut self, mut data: &[u8]) -> io::Result<Vec<u8>> {
-        let mut part = Vec::with_capacity(PART_BYTES_MAX + 1);
-        // A call can return at the end of the decompressor's window, with output still pending.
-        loop {
-            let read = self.stream.total_in();
-            let written = part.len();
-            self.stream.decompress_vec(data, &mut part, FlushDecompress::Sync)?;
-            if (self.stream.total_in(), part.len()) == (read, written) || part.len() > PART_BYTES_MAX {
-                return Ok(part);
-            }
-            data = data.get((self.stream.total_in() - read) as usize..).unwrap_or_default();
-        }
     }
 }
 
@@ -227,7 +230,9 @@ mod tests {
     use super::*;
     use crate::{Call, ToNode, channel};
     use alloy_primitives::keccak256;
+    use flate2::{Compression, write};
     use serde_json::value::to_raw_value;
+    use std::io::Write;
     use tokio_tungstenite::tungstenite::protocol::Role;
 
     #[test]
@@ -238,6 +243,31 @@ mod tests {
             let words = (0..).flat_map(|word: usize| keccak256((round * (word % (round + 1))).to_be_bytes()).0);
             let part: Vec<u8> = words.take(PART_BYTES_MAX - round * round * 31 % PART_BYTES_MAX).collect();
             let frame = encoder.frame(&part, if round % 7 == 6 { LAST } else { LAST | COMPRESSED }).unwrap();
+            assert!(decoder.push(&frame, &Unmetered).unwrap() == Some(part), "round {round}");
+        }
+    }
+
+    /// Release 0.4.0 uses `flate2` with its default backend, at level 3.
+    #[test]
+    fn exchanges_parts_with_another_implementation_of_deflate() {
+        let mut encoder = Encoder::new();
+        let mut decoder = Decoder::new(PART_BYTES_MAX);
+        let mut other_encoder = write::DeflateEncoder::new(Vec::new(), Compression::new(3));
+        let mut other_decoder = write::DeflateDecoder::new(Vec::new());
+        for round in 0..40_usize {
+            // Words recur within a part, and across parts.
+            let words = (0..).map(|word: usize| keccak256((word * (round % 3) % 300).to_be_bytes()));
+            let text = words.flat_map(|word| word.to_string().into_bytes());
+            let part: Vec<u8> = text.take(PART_BYTES_MAX - round * round * 31 % PART_BYTES_MAX).collect();
+
+            other_decoder.write_all(&encoder.frame(&part, COMPRESSED).unwrap()[1..]).unwrap();
+            other_decoder.flush().unwrap();
+            assert!(std::mem::take(other_decoder.get_mut()) == part, "round {round}");
+
+            other_encoder.get_mut().push(LAST | COMPRESSED);
+            other_encoder.write_all(&part).unwrap();
+            other_encoder.flush().unwrap();
+            let frame = std::mem::take(other_encoder.get_mut());
             assert!(decoder.push(&frame, &Unmetered).unwrap() == Some(part), "round {round}");
         }
     }
