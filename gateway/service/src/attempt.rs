@@ -3,7 +3,7 @@ use super::{
     chain::{Aggregation, BUSY, Chain, ContentRange, ThingRequest},
     content::{ContentProof, ContentSegment, prove},
     limits::{MAPPING_RETRY_DELAYS, REASON_CHARS_MAX},
-    message_cache::CachedMessage,
+    message_cache::{CachedBody, CachedMessage},
     ownership::ServedRequest,
     provider,
 };
@@ -132,7 +132,7 @@ pub(crate) async fn attempt(
         Err(failure) => return Ok(failure.into()),
     };
     if response.is_retained {
-        let body = Bytes::copy_from_slice(&response.body);
+        let body = CachedBody::from_slice(&response.body);
         let cached = cached.get_or_insert(CachedMessage { body, at_ms: u64::MAX, is_retained: true, feed: None });
         // The chain may have seen this retained value before this process started.
         if let Some(since_ms) = chain.known_since_ms(request.mapping_id, request.thing, &response.body).await? {
@@ -161,7 +161,7 @@ async fn perform(
         bindings.check(&thing, operation_of(request), &request.affordance).await?;
         return Ok(BindingResponse {
             content_type: None,
-            body: cached.body.0.clone(),
+            body: cached.body.to_vec().into(),
             is_retained: cached.is_retained,
         });
     }

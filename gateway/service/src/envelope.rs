@@ -11,6 +11,9 @@ use alloy_sol_types::SolValue;
 use memchr::memmem;
 use pervade_contracts::{IThings, Rules};
 use serde::Deserialize;
+use std::sync::LazyLock;
+
+static SIGNATURE_NAME: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new("signature"));
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -26,7 +29,7 @@ struct JsonMessage {
 /// Like [`read`], but does not work out why a body is no signed message, which costs more than decoding it.
 pub(crate) fn find(body: &[u8], default_thing: B256) -> Option<IThings::Message> {
     // JSON can also spell a name with escape sequences.
-    let may_be_signed = !is_json(body) || memmem::find(body, b"signature").is_some() || body.contains(&b'\\');
+    let may_be_signed = !is_json(body) || SIGNATURE_NAME.find(body).is_some() || body.contains(&b'\\');
     if may_be_signed { read(body, default_thing).ok() } else { None }
 }
 

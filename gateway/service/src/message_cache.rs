@@ -3,8 +3,9 @@
 //! It serves reads of devices that publish rarely. It also dates a retained value by its first arrival, because a dead
 //! sensor would otherwise look alive on every read.
 use super::limits::MESSAGE_CACHE_BYTES_MAX;
-use alloy_primitives::{B256, Bytes};
+use alloy_primitives::B256;
 use schnellru::{LruMap, Unlimited};
+use smallvec::SmallVec;
 use std::sync::Arc;
 
 /// The approximate memory overhead of an entry besides its body.
@@ -13,10 +14,13 @@ const ENTRY_BYTES: usize = 256;
 /// A thing and the name of one of its properties.
 type PropertyKey = (B256, Arc<str>);
 
+/// The body of a message. A typical reading is inline, so that replacing it allocates and frees nothing.
+pub(crate) type CachedBody = SmallVec<[u8; 96]>;
+
 /// A message as it was received from a device.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CachedMessage {
-    pub(crate) body: Bytes,
+    pub(crate) body: CachedBody,
     /// The arrival time in Unix milliseconds.
     pub(crate) at_ms: u64,
     /// Whether the message was retained by the broker and may therefore be older.
@@ -76,7 +80,7 @@ mod tests {
     fn put(cache: &mut MessageCache, name: &str, body: &[u8], at_ms: u64, is_retained: bool) -> u64 {
         cache.put(
             (B256::ZERO, name.into()),
-            CachedMessage { body: body.to_vec().into(), at_ms, is_retained, feed: None },
+            CachedMessage { body: CachedBody::from_slice(body), at_ms, is_retained, feed: None },
         )
     }
 

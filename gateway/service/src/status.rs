@@ -5,7 +5,7 @@ use super::{
     sources::Sources,
 };
 use alloy_primitives::{Address, B256};
-use metrics::{counter, describe_counter, describe_gauge, gauge};
+use metrics::{Counter, counter, describe_counter, describe_gauge, gauge};
 use parking_lot::Mutex;
 use pervade_bindings::Tenant;
 use pervade_journal::Journal;
@@ -256,7 +256,11 @@ pub(super) fn count_report(outcome: &'static str) {
 }
 
 pub(super) fn count_messages(outcome: &'static str, count: usize) {
-    counter!("pervade_gateway_messages_total", "outcome" => outcome).increment(count as u64);
+    message_counter(outcome).increment(count as u64);
+}
+
+pub(super) fn message_counter(outcome: &'static str) -> Counter {
+    counter!("pervade_gateway_messages_total", "outcome" => outcome)
 }
 
 #[cfg(test)]

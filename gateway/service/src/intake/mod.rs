@@ -26,17 +26,18 @@ use super::{
     dead_letters::{Acknowledge, DeadLetters, Letter},
     envelope,
     limits::{FUTURE_MAX, JOURNAL_RETRY},
-    message_cache::{CachedMessage, MessageCache},
+    message_cache::{CachedBody, CachedMessage, MessageCache},
     private::{Duty, PrivateFeed, unwrap_envelope},
     rejections::Origin,
-    status::{StatusBoard, count_messages},
+    status::{StatusBoard, count_messages, message_counter},
     subscriptions::Feed,
 };
 use alloy_primitives::{B256, Bytes};
 use decoding::quote;
-use devices::DeviceCache;
+use devices::{DeviceCache, topic_hash};
 use gaps::Gaps;
 use latest::LatestValues;
+use metrics::Counter;
 use parking_lot::Mutex;
 use pervade_bindings::{
     Delivery, Failure, FailureCode, InboundMessage, MessageId, Presence, Resumption, StreamPosition, TelegramCounter,
@@ -105,6 +106,13 @@ struct Unpublishable {
     is_packed: bool,
 }
 
+/// A message in the journal's form.
+struct Converted {
+    entry: JournaledMessage,
+    /// The message's [`topic_hash`], if the cache of devices has it.
+    topic_hash: Option<u64>,
+}
+
 /// The places to which all subscriptions deliver.
 #[derive(Clone)]
 pub(crate) struct Destinations {
@@ -157,6 +165,8 @@ pub(super) struct Intake {
     /// A token of which each message holds a clone until it is durable. The value is the longest time that this has
     /// taken since it was last read, in milliseconds.
     unsynced: Arc<AtomicU64>,
+    /// The metric of new messages, once there has been one. Looking it up by name is too slow for each.
+    received: Option<Counter>,
 }
 
 impl Intake {
@@ -207,6 +217,7 @@ impl Intake {
             overlap_end: None,
             unrecorded_at_ms,
             unsynced: Arc::default(),
+            received: None,
         }
     }
 
@@ -367,7 +378,7 @@ impl Intake {
             true => Err(rejected("rejected", INDIVISIBLE.to_owned())),
             false => self.convert(&mut message, &parts, arrived_ms),
         };
-        let converted = match converted {
+        let Converted { entry: converted, topic_hash: cached_hash } = match converted {
             Ok(Some(converted)) => converted,
             Ok(None) => return self.leave_to_other_gateway(message, arrived_ms, now_ms),
             Err(reason) => {
@@ -383,8 +394,7 @@ impl Intake {
         };
 
         // Decide whether the journal has had this message before.
-        let values = message.variables.iter().map(|(_, value)| value.as_bytes());
-        let topic = fingerprint(values.chain([[u8::from(message.presence.is_some())].as_slice()]));
+        let topic = cached_hash.unwrap_or_else(|| topic_hash(&message.variables, message.presence.is_some()));
         let is_retained = message.delivery == Delivery::Retained;
         let is_withheld = converted.is_exclusive && self.feed.has_standby();
         let delivered = Delivered {
@@ -493,15 +503,12 @@ impl Intake {
         let is_inherited =
             is_compared && own_ms.is_some_and(|ms| ms.saturating_sub(gaps::AHEAD_MS_MAX) < inherited_at_ms);
 
-        count_messages(
-            match verdict {
-                DeliveryStatus::New => "received",
-                DeliveryStatus::Uncertain => "possible-duplicate",
-                DeliveryStatus::Duplicate if refusal.is_some() => "rejected",
-                DeliveryStatus::Duplicate => "duplicate",
-            },
-            1,
-        );
+        match verdict {
+            DeliveryStatus::New => self.received.get_or_insert_with(|| message_counter("received")).increment(1),
+            DeliveryStatus::Uncertain => count_messages("possible-duplicate", 1),
+            DeliveryStatus::Duplicate if refusal.is_some() => count_messages("rejected", 1),
+            DeliveryStatus::Duplicate => count_messages("duplicate", 1),
+        }
 
         // A duplicate is appended without an entry, so that it is acknowledged only after the original is durable.
         let state = &mut self.redeliveries.state;
@@ -573,10 +580,12 @@ impl Intake {
         message: &mut InboundMessage,
         parts: &[Bytes],
         arrived_ms: u64,
-    ) -> Result<Option<JournaledMessage>, String> {
+    ) -> Result<Option<Converted>, String> {
         let whole = parts.last().map(|part| std::mem::replace(&mut message.body, part.0.clone()));
         let converted = match &self.feed.private {
-            Some(private) => self.private_entry(private, message, arrived_ms),
+            Some(private) => self
+                .private_entry(private, message, arrived_ms)
+                .map(|entry| entry.map(|entry| Converted { entry, topic_hash: None })),
             None => self.entry(message, arrived_ms).map(Some),
         };
         if let Some(whole) = whole {
@@ -633,12 +642,13 @@ impl Intake {
     ///
     /// # Errors
     /// Returns the reason why the chain would never accept the message.
-    fn entry(&self, message: &InboundMessage, arrived_at_ms: u64) -> Result<JournaledMessage, String> {
+    fn entry(&self, message: &InboundMessage, arrived_at_ms: u64) -> Result<Converted, String> {
         let feed = &self.feed;
         let known = feed.is_fleet.then(|| self.to.devices.lock().identify(feed, &message.variables)).transpose();
         let known = known.map_err(|reason| {
             rejected("rejected", format!("the topic does not identify a device of the fleet: {reason}"))
         })?;
+        let topic_hash = known.as_ref().filter(|_| message.presence.is_none()).map(|known| known.topic_hash);
         let (payload, mapping) = self.content(message);
         let entry = JournaledMessage {
             tenant: feed.tenant,
@@ -659,7 +669,7 @@ impl Intake {
         if message.presence != Some(Presence::Online) {
             // A death certificate replaces the cached value, so that reads are no longer served from it.
             let version = feed.cache_version.filter(|_| message.presence.is_none());
-            let body = entry.payload.clone();
+            let body = CachedBody::from_slice(payload);
             let is_retained = entry.is_retained;
             let cached = CachedMessage { body, at_ms: arrived_at_ms, is_retained, feed: version };
             self.to.cache.lock().put((entry.thing, feed.affordance.clone()), cached);
@@ -667,7 +677,8 @@ impl Intake {
 
         if let Some(signed) = envelope::find(&entry.payload, entry.thing) {
             self.check_signed_time(signed.observedAtMs, arrived_at_ms)?;
-            return Ok(JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry });
+            let entry = JournaledMessage { kind: EntryKind::Signed, mapping: B256::ZERO, ..entry };
+            return Ok(Converted { entry, topic_hash });
         }
         if !feed.accepts_unsigned.load(Ordering::Relaxed)
             && let Err(reason) = envelope::read(&entry.payload, entry.thing)
@@ -679,7 +690,7 @@ impl Intake {
         if entry.payload.len() > bytes_max {
             return Err(rejected("rejected", format!("the payload exceeds the chain's limit of {bytes_max} bytes")));
         }
-        Ok(entry)
+        Ok(Converted { entry, topic_hash })
     }
 
     // Decoding, and the dead letters of the messages that fail.

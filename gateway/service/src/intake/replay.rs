@@ -221,7 +221,7 @@ impl Replay {
             let message = unwrap_envelope(Message { time_ms, payload: message.body.into(), ..Message::default() });
             JournaledMessage::private(feed.tenant, feed.source, id, message.ok()?)
         } else {
-            self.intake.convert(&mut message, &parts, time_ms).ok()??
+            self.intake.convert(&mut message, &parts, time_ms).ok()??.entry
         };
         Some((JournaledMessage { mapping, ..entry }, parts))
     }
