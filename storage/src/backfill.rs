@@ -5,7 +5,7 @@
 use crate::{
     ExecutedBlock, StorageError,
     batch::DatabaseBatch,
-    codec::{key::block_key, meta},
+    codec::{key::block_key, logs::LogEncoding, meta},
     columns::Column,
     commit::put_block,
     directory::Store,
@@ -18,6 +18,7 @@ use std::sync::atomic::Ordering;
 pub(crate) struct Backfill<'a> {
     store: &'a Store,
     batch: DatabaseBatch,
+    encoding: LogEncoding,
     /// The oldest block so far.
     first: u64,
     /// The hash that the next block must have.
@@ -25,10 +26,10 @@ pub(crate) struct Backfill<'a> {
 }
 
 impl<'a> Backfill<'a> {
-    pub(crate) fn start(store: &'a Store) -> Result<Self, StorageError> {
+    pub(crate) fn start(store: &'a Store, encoding: LogEncoding) -> Result<Self, StorageError> {
         let first = store.first_block();
         let parent = store.header(first)?.ok_or(StorageError::UnknownBlock { number: first })?.parent_hash;
-        Ok(Self { store, batch: DatabaseBatch::default(), first, parent })
+        Ok(Self { store, batch: DatabaseBatch::default(), encoding, first, parent })
     }
 
     /// Adds the parent of the oldest block so far.
@@ -38,7 +39,7 @@ impl<'a> Backfill<'a> {
             let reason = format!("it is not the missing parent of block {}", self.first);
             return Err(StorageError::Inconsistent { number, reason });
         }
-        put_block(&mut self.batch, executed)?;
+        put_block(&mut self.batch, executed, self.encoding)?;
         put_seal(&mut self.batch, number, Some(certificate), executed.next_validators.as_ref())?;
         self.first = number;
         self.parent = executed.block.header().parent_hash;

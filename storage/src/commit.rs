@@ -11,6 +11,7 @@ use crate::{
         block::{encode_body, encode_header, encode_location},
         chunk::{CHUNK_ENTRIES, encode_chunk, encode_receipt, encode_transaction},
         key::{block_key, chunk_key},
+        logs::LogEncoding,
         meta,
     },
     columns::Column,
@@ -22,12 +23,8 @@ use crate::{
     writer::BlockPace,
 };
 use alloy_primitives::{B256, Bytes};
-use alloy_rlp::Encodable;
 use crossbeam_channel::TrySendError;
 use std::sync::Arc;
-
-/// The most bytes that a receipt adds to its chunk, apart from its logs.
-const RECEIPT_BYTES: usize = 64;
 
 /// Writes blocks and their certificates in one batch. Every block but the first must already have passed
 /// [`check_block`] against its parent.
@@ -39,10 +36,11 @@ pub(crate) fn commit(store: &Store, blocks: &[(ExecutedBlock, Option<Bytes>)], s
     check_block(first, &tip)?;
 
     let mut batch = DatabaseBatch::default();
+    let encoding = LogEncoding::for_stamp(committing.rules.last);
     let mut parent = tip.head.header();
     for (executed, certificate) in blocks {
         let next_validators = validator_change(store, parent, executed)?;
-        put_block(&mut batch, executed)?;
+        put_block(&mut batch, executed, encoding)?;
         put_seal(&mut batch, executed.block.number(), certificate.as_ref(), next_validators)?;
         parent = executed.block.header();
     }
@@ -141,7 +139,11 @@ pub(crate) fn check_state(executed: &ExecutedBlock, tip: &Tip) -> Result<(), Sto
 }
 
 /// Adds all of a block's records to `batch`, except for its state.
-pub(crate) fn put_block(batch: &mut DatabaseBatch, executed: &ExecutedBlock) -> Result<(), StorageError> {
+pub(crate) fn put_block(
+    batch: &mut DatabaseBatch,
+    executed: &ExecutedBlock,
+    encoding: LogEncoding,
+) -> Result<(), StorageError> {
     let block = &*executed.block;
     let number = block.number();
     let key = block_key(number);
@@ -152,7 +154,7 @@ pub(crate) fn put_block(batch: &mut DatabaseBatch, executed: &ExecutedBlock) -> 
         .map_err(|_| StorageError::Inconsistent { number, reason: "the transaction count exceeds 32 bits".into() })?;
     batch.put(Column::Bodies, &key, &encode_body(&block.block, count))?;
     put_transactions(batch, block)?;
-    put_receipts(batch, executed)?;
+    put_receipts(batch, executed, encoding)?;
     put_lookups(batch, block)?;
     for key in log_index::keys(&executed.receipts) {
         batch.put(Column::LogIndex, &key.at(number), &[])?;
@@ -172,15 +174,17 @@ fn put_transactions(batch: &mut DatabaseBatch, block: &RecoveredBlock) -> Result
     Ok(())
 }
 
-fn put_receipts(batch: &mut DatabaseBatch, executed: &ExecutedBlock) -> Result<(), StorageError> {
+fn put_receipts(
+    batch: &mut DatabaseBatch,
+    executed: &ExecutedBlock,
+    encoding: LogEncoding,
+) -> Result<(), StorageError> {
     let mut gas = 0u64;
     let mut logs = 0u64;
     for (chunk, receipts) in (0u32..).zip(executed.receipts.chunks(CHUNK_ENTRIES as usize)) {
         batch.put_with(Column::Receipts, &chunk_key(executed.block.number(), chunk), |out| {
-            // The logs of a fleet take megabytes, which a growing buffer would copy several times.
-            out.reserve(receipts.iter().map(|receipt| receipt.logs.length().saturating_add(RECEIPT_BYTES)).sum());
             out.extend_from_slice([gas, logs].map(u64::to_be_bytes).as_flattened());
-            encode_chunk(receipts.iter(), encode_receipt, out)
+            encode_chunk(receipts.iter(), |receipt, out| encode_receipt(receipt, encoding, out), out)
         })?;
         for receipt in receipts {
             gas = receipt.cumulative_gas_used;

@@ -10,6 +10,7 @@ use crate::{
         FORMAT,
         account::{account_leaf, encode_account, encode_slot, slot_leaf},
         key::{StateKey, block_key, slot_key},
+        logs::LogEncoding,
         meta,
     },
     columns::Column,
@@ -41,7 +42,7 @@ pub(crate) fn write(database: &Database, spec: &ChainSpec) -> Result<(), Storage
     let number = block_key(header.number);
     let hash = spec.genesis_hash();
     let mut batch = DatabaseBatch::default();
-    put_block(&mut batch, &block(spec))?;
+    put_block(&mut batch, &block(spec), LogEncoding::Rlp)?;
     batch.put(Column::Meta, meta::HEAD, &meta::encode_head(header.number, &hash))?;
     batch.put(Column::Meta, meta::STATE, &number)?;
     batch.put(Column::Meta, meta::FIRST_STATE, &number)?;

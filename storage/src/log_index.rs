@@ -11,7 +11,6 @@ use crate::{
     directory::Store,
     records::RecordIterator,
 };
-use std::collections::BTreeSet;
 
 /// The maximum number of topics in a log.
 const TOPICS_MAX: usize = 4;
@@ -22,8 +21,8 @@ const PAIR: [u8; 2] = [1, 2];
 /// would cause a scan of the whole chain.
 pub(crate) const LOOKUPS_MAX: usize = 1 << 18;
 
-/// Returns the index keys for a block's receipts.
-pub(crate) fn keys(receipts: &[Receipt]) -> BTreeSet<LogKey> {
+/// Returns the distinct index keys for a block's receipts, in order.
+pub(crate) fn keys(receipts: &[Receipt]) -> Vec<LogKey> {
     let mut keys = Vec::new();
     // The logs of a batch repeat their address and most topics.
     let mut previous = [None; TOPICS_MAX + 2];
@@ -42,7 +41,9 @@ pub(crate) fn keys(receipts: &[Receipt]) -> BTreeSet<LogKey> {
             }
         }
     }
-    BTreeSet::from_iter(keys)
+    keys.sort_unstable();
+    keys.dedup();
+    keys
 }
 
 /// The range and limits of a search in the log index.

@@ -16,6 +16,7 @@ use crate::{
         block::{decode_header_prefix, decode_location, decode_transaction_count},
         chunk::{CHUNK_ENTRIES, ChunkReader, decode_receipt, decode_transaction},
         key::chunk_key,
+        logs::LogEncoding,
         meta::{self, decode_u64},
     },
     columns::Column,
@@ -336,8 +337,10 @@ impl Storage {
     /// Returns [`StorageError::Inconsistent`] without writing anything if the blocks are not the missing ancestors.
     /// Other errors are fatal.
     pub fn backfill(&self, blocks: &[(ExecutedBlock, Bytes)]) -> Result<(), StorageError> {
+        // This comes first, because a commit keeps its lock while it waits for the writer, which may need the next one.
+        let encoding = LogEncoding::for_stamp(self.store().committing.lock().rules.last);
         let _moving = self.store().moving_first_block.lock();
-        let mut backfill = Backfill::start(self.store())?;
+        let mut backfill = Backfill::start(self.store(), encoding)?;
         for (executed, certificate) in blocks {
             backfill.push(executed, certificate)?;
         }

@@ -10,12 +10,14 @@
 //!
 //! A receipts chunk has a 16-byte prefix: the be8 gas used and the be8 number of logs emitted by earlier transactions
 //! in the block.
-use super::RecordCursor;
+use super::{
+    RecordCursor,
+    logs::{LogEncoding, decode_logs},
+};
 use crate::{Receipt, StorageError, Transaction};
 use alloy_consensus::{Eip658Value, TxType};
 use alloy_eips::eip2718::{Decodable2718, Encodable2718};
 use alloy_primitives::{Address, B256};
-use alloy_rlp::Encodable;
 
 /// The maximum number of entries per chunk. For plain transfers this is about 8 KiB, or about one SST block.
 pub(crate) const CHUNK_ENTRIES: u32 = 64;
@@ -128,9 +130,9 @@ pub(crate) fn decode_transaction(bytes: &[u8]) -> Result<(Transaction, Address),
 /// 1 byte      status: 0 failure, 1 success, 2 a state root follows (before EIP-658)
 /// 32 bytes    state root, if the status is 2
 /// be8         cumulative gas used in the block, including this transaction
-/// remainder   RLP list of logs
+/// remainder   the logs, as `logs.rs` describes
 /// ```
-pub(crate) fn encode_receipt(receipt: &Receipt, out: &mut Vec<u8>) {
+pub(crate) fn encode_receipt(receipt: &Receipt, logs: LogEncoding, out: &mut Vec<u8>) {
     out.push(u8::from(receipt.tx_type));
     match receipt.status {
         Eip658Value::Eip658(false) => out.push(STATUS_FAILURE),
@@ -141,7 +143,7 @@ pub(crate) fn encode_receipt(receipt: &Receipt, out: &mut Vec<u8>) {
         }
     }
     out.extend_from_slice(&receipt.cumulative_gas_used.to_be_bytes());
-    receipt.logs.encode(out);
+    logs.encode(&receipt.logs, out);
 }
 
 pub(crate) fn decode_receipt(bytes: &[u8]) -> Result<Receipt, StorageError> {
@@ -156,8 +158,7 @@ pub(crate) fn decode_receipt(bytes: &[u8]) -> Result<Receipt, StorageError> {
         other => return Err(cursor.corrupt(format!("unknown status {other}"))),
     };
     let cumulative_gas_used = cursor.u64()?;
-    let logs = cursor.rlp()?;
-    cursor.end()?;
+    let logs = decode_logs(cursor.rest())?;
     Ok(Receipt { tx_type, status, cumulative_gas_used, logs })
 }
 
@@ -176,7 +177,8 @@ mod tests {
         let second =
             Receipt { tx_type: TxType::Legacy, status: root.into(), cumulative_gas_used: 42_000, logs: vec![] };
         let mut bytes = [5u64, 6].map(u64::to_be_bytes).concat();
-        encode_chunk([&first, &second].into_iter(), encode_receipt, &mut bytes).unwrap();
+        encode_chunk([&first, &second].into_iter(), |it, out| encode_receipt(it, LogEncoding::Rlp, out), &mut bytes)
+            .unwrap();
         let address = "01".repeat(20);
         let topic = "02".repeat(32);
         let golden = [

@@ -1,10 +1,12 @@
-//! On-disk encodings of keys and records. Any change to a layout requires a migration in [`FORMAT`].
+//! On-disk encodings of keys and records. Any change to a layout requires a migration in [`FORMAT`], unless the new
+//! layout is recognizable and is written only once the rules stamp excludes older releases.
 //!
 //! Integers are big-endian so that keys sort numerically. In the layouts, `be8` is an eight-byte big-endian integer.
 pub(crate) mod account;
 pub(crate) mod block;
 pub(crate) mod chunk;
 pub(crate) mod key;
+pub(crate) mod logs;
 pub(crate) mod meta;
 pub(crate) mod observation;
 pub(crate) mod patch;

@@ -22,6 +22,7 @@ use crate::{
         account::{decode_account, decode_slot},
         block::encode_header,
         key::{StateKey, block_key, slot_key},
+        logs::LogEncoding,
         meta,
     },
     columns::Column,
@@ -361,8 +362,8 @@ impl Restore {
         // One synced batch sets the markers and removes the records of the restore, which completes the directory.
         let mut batch = DatabaseBatch::default();
         let first = genesis::block(spec);
-        put_block(&mut batch, &first)?;
-        put_block(&mut batch, &head.block)?;
+        put_block(&mut batch, &first, LogEncoding::Rlp)?;
+        put_block(&mut batch, &head.block, LogEncoding::Rlp)?;
         put_seal(&mut batch, number, Some(&head.certificate), None)?;
         batch.put(Column::Meta, meta::HEAD, &meta::encode_head(number, &block.hash))?;
         for marker in [meta::STATE, meta::FIRST_STATE, meta::FIRST_BLOCK] {
