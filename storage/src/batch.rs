@@ -1,7 +1,7 @@
 //! Defines [`DatabaseBatch`], a set of writes that is applied atomically.
 //!
 //! A batch reaches the database in key order, with only the last write of each key. RocksDB then finds the place of a
-//! key next to that of the previous one, and its log compresses their common prefixes.
+//! key next to that of the previous one.
 use crate::{StorageError, columns::Column};
 
 /// The writes of a batch, by column.

@@ -303,8 +303,6 @@ pub(crate) fn database_options(options: &StorageOptions) -> Options {
     let write_buffers = options.block_cache_bytes.clamp(WRITE_BUFFERS_BYTES_MIN, WRITE_BUFFERS_BYTES_MAX);
     database.set_db_write_buffer_size(write_buffers);
     database.set_max_total_wal_size(WAL_BYTES_MAX);
-    // ABI-encoded logs are mostly padding, and the keys of a batch share long prefixes.
-    database.set_wal_compression_type(DBCompressionType::Zstd);
     database.set_max_background_jobs(BACKGROUND_JOBS);
     database.set_manifest_preallocation_size(MANIFEST_PREALLOCATION_BYTES);
     database.set_max_manifest_file_size(MANIFEST_REWRITE_BYTES_MIN);

@@ -15,7 +15,7 @@ use crate::{
     HistoryMode, RulesStamp, StorageError, StorageOptions,
     backend::Database,
     blocks::read_block,
-    codec::{FORMAT, block::decode_header, key::block_key, meta},
+    codec::{FORMAT, block::decode_header, key::block_key, logs::LogEncoding, meta},
     columns::{Column, block_cache, database_options},
     directory::{Markers, Store},
     durable_head::{DurableHeadFile, DurableHeadMarker},
@@ -29,7 +29,7 @@ use crate::{
 };
 use alloy_primitives::B256;
 use pervade_chainspec::{ChainSpec, ProtocolVersion};
-use rocksdb::{ColumnFamilyDescriptor, DB, ErrorKind, Options};
+use rocksdb::{ColumnFamilyDescriptor, DB, DBCompressionType, ErrorKind, Options};
 use std::{
     fs::{self, File},
     io,
@@ -300,6 +300,10 @@ pub(crate) fn open_database(dir: &Path, options: &StorageOptions) -> Result<Data
     // The logs are therefore tracked only once that release refuses the directory.
     if !options.read_only && rules.is_none_or(|stamp| stamp.last < FIRST_TRACKED_VERSION) {
         database_options.set_track_and_verify_wals_in_manifest(false);
+    }
+    // Compressing the write-ahead log takes a tenth of a validator's CPU time, and pays only for unpacked logs.
+    if rules.is_some_and(|stamp| LogEncoding::for_stamp(stamp.last) == LogEncoding::Rlp) {
+        database_options.set_wal_compression_type(DBCompressionType::Zstd);
     }
     if !options.preallocates {
         let changed = database_options.get_options_from_string("allow_fallocate=false");
