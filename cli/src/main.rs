@@ -14,9 +14,19 @@ use std::{
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// The jemalloc options: return buffers of 1 MiB or more to the operating system at once, and other unused memory after a second.
+/// The jemalloc options. Freed memory stays for up to five seconds, so that the next block reuses it without page faults.
+/// A thread then returns it to the operating system, even in an idle process. Buffers of 8 MiB or more return at once.
 ///
 /// jemalloc reads this symbol as a `const char *` before its first allocation. `_RJEM_MALLOC_CONF` in the environment overrides it.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code, reason = "jemalloc defines this symbol as weak so that the program can replace it")]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+#[used]
+pub static MALLOC_CONF: &[u8; 95] =
+    b"dirty_decay_ms:5000,oversize_threshold:8388608,background_thread:true,max_background_threads:1\0";
+
+/// The jemalloc options for systems without that thread, where an idle process would keep its freed memory.
+#[cfg(not(target_os = "linux"))]
 #[allow(unsafe_code, reason = "jemalloc defines this symbol as weak so that the program can replace it")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
 #[used]
@@ -26,11 +36,11 @@ pub static MALLOC_CONF: &[u8; 47] = b"dirty_decay_ms:1000,oversize_threshold:104
 #[cfg(target_env = "gnu")]
 #[allow(unsafe_code, reason = "glibc has no other interface for these options")]
 fn configure_c_allocator() {
-    /// The size from which a freed buffer returns to the operating system at once. It is below that of a memtable's blocks.
+    /// The size from which a freed buffer returns to the operating system at once.
     const MAPPED_BYTES_MIN: libc::c_int = 256 << 10;
     /// The number of arenas. Each keeps the memory that its threads have freed.
     const ARENAS_MAX: libc::c_int = 2;
-    // SAFETY: `mallopt` only takes integers, and no other thread is running yet.
+    // SAFETY: `mallopt` only takes integers, and the only other thread is jemalloc's, which never uses the C allocator.
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
         libc::mallopt(libc::M_ARENA_MAX, ARENAS_MAX);

@@ -458,5 +458,10 @@ fn allocator_uses_built_in_options() {
     // With `confirm_conf`, jemalloc prints every option string that it reads.
     let output = pervade(dir.path()).env("_RJEM_MALLOC_CONF", "confirm_conf:true").arg("--version").output().unwrap();
     let stderr = text(&output.stderr);
-    assert!(stderr.contains("dirty_decay_ms:1000,oversize_threshold:1048576"), "{stderr}");
+    let expected = if cfg!(target_os = "linux") {
+        "dirty_decay_ms:5000,oversize_threshold:8388608,background_thread:true,max_background_threads:1"
+    } else {
+        "dirty_decay_ms:1000,oversize_threshold:1048576"
+    };
+    assert!(stderr.contains(expected), "{stderr}");
 }
