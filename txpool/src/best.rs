@@ -72,6 +72,8 @@ impl Lane {
 
 struct Candidate {
     tip: u128,
+    /// The arrival number of `transaction`. With this copy, the heap compares candidates without following a pointer.
+    order: u64,
     transaction: Arc<PooledTransaction>,
     /// The successors that have already been fetched.
     following: vec::IntoIter<Arc<PooledTransaction>>,
@@ -83,7 +85,12 @@ impl BestTransactions {
         let first_per_sender = state.senders.values().filter_map(|queue| {
             let transaction = queue.first_executable()?;
             let tip = transaction.effective_tip(base_fee)?;
-            Some(Candidate { tip, transaction: transaction.clone(), following: Vec::new().into_iter() })
+            Some(Candidate {
+                tip,
+                order: transaction.order,
+                transaction: transaction.clone(),
+                following: Vec::new().into_iter(),
+            })
         });
         let mut by_member = BTreeMap::<_, Vec<_>>::new();
         for candidate in first_per_sender {
@@ -106,7 +113,12 @@ impl BestTransactions {
             following = self.fetch_successors(&last).into_iter();
         }
         let transaction = following.next()?;
-        Some(Candidate { tip: transaction.effective_tip(self.base_fee)?, transaction, following })
+        Some(Candidate {
+            tip: transaction.effective_tip(self.base_fee)?,
+            order: transaction.order,
+            transaction,
+            following,
+        })
     }
 
     fn fetch_successors(&self, last: &PooledTransaction) -> Vec<Arc<PooledTransaction>> {
@@ -169,7 +181,7 @@ impl Candidate {
     }
 
     fn rank(&self) -> (u128, Reverse<u64>) {
-        (self.tip, Reverse(self.transaction.order))
+        (self.tip, Reverse(self.order))
     }
 }
 

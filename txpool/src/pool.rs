@@ -98,7 +98,7 @@ impl TxPool {
         let state = Arc::new(Mutex::new(state));
         // The thread only sees the state, so it never keeps the chain's database open.
         let live: Weak<Mutex<PoolState>> = Arc::downgrade(&state);
-        let quarantine = Quarantine(file.path().with_file_name(QUARANTINE_DIR));
+        let quarantine = Quarantine::open(file.path().with_file_name(QUARANTINE_DIR));
         let journal = Journal::File(JournalWriter::start(file, live)?);
         Ok(Self { inner: PoolInner::new(chain, state, journal, Some(quarantine)) })
     }

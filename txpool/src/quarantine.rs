@@ -7,7 +7,11 @@ use crate::PoolError;
 use alloy_eips::Encodable2718;
 use alloy_primitives::{B256, hex};
 use pervade_evm_ext::ProposalTransaction;
-use std::{fs, io, path::PathBuf};
+use std::{
+    fs, io,
+    path::PathBuf,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 /// The name of the directory, which is next to the journal.
 pub(crate) const QUARANTINE_DIR: &str = "quarantine";
@@ -15,20 +19,29 @@ pub(crate) const QUARANTINE_DIR: &str = "quarantine";
 pub(crate) const QUARANTINED_MAX: usize = 256;
 
 /// The directory of the quarantine. It is created for the first transaction.
-pub(crate) struct Quarantine(pub(crate) PathBuf);
+pub(crate) struct Quarantine {
+    directory: PathBuf,
+    /// Whether the directory may exist. It almost never does, which saves a system call for each transaction.
+    is_used: AtomicBool,
+}
 
 impl Quarantine {
+    pub(crate) fn open(directory: PathBuf) -> Self {
+        Self { is_used: AtomicBool::new(directory.exists()), directory }
+    }
+
     fn file(&self, hash: B256) -> PathBuf {
-        self.0.join(hash.to_string())
+        self.directory.join(hash.to_string())
     }
 
     pub(crate) fn count(&self) -> usize {
-        fs::read_dir(&self.0).map_or(0, Iterator::count)
+        fs::read_dir(&self.directory).map_or(0, Iterator::count)
     }
 
     /// Rejects a quarantined transaction.
     pub(crate) fn check(&self, hash: B256) -> Result<(), PoolError> {
-        if self.file(hash).exists() { Err(PoolError::Quarantined { hash }) } else { Ok(()) }
+        let is_quarantined = self.is_used.load(Ordering::SeqCst) && self.file(hash).exists();
+        if is_quarantined { Err(PoolError::Quarantined { hash }) } else { Ok(()) }
     }
 
     pub(crate) fn add(&self, candidate: &ProposalTransaction, message: &str) -> io::Result<()> {
@@ -37,7 +50,8 @@ impl Quarantine {
         }
         let sender = candidate.sender;
         let encoded = hex::encode_prefixed(candidate.transaction.encoded_2718());
-        fs::create_dir_all(&self.0)?;
+        self.is_used.store(true, Ordering::SeqCst);
+        fs::create_dir_all(&self.directory)?;
         fs::write(self.file(candidate.hash), format!("sender: {sender}\ntransaction: {encoded}\npanic: {message}\n"))
     }
 }

@@ -21,6 +21,7 @@ fn quarantined_transaction_is_refused_across_restarts_until_its_file_is_deleted(
     let pool = open(dir.path(), &Accounts::default()).unwrap();
     let (hash, _) = pool.admit(&raw).unwrap();
     quarantine_best(&pool);
+    assert!(matches!(pool.admit(&raw), Err(PoolError::Quarantined { .. })));
     drop(pool);
 
     let pool = open(dir.path(), &Accounts::default()).unwrap();
