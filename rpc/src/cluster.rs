@@ -1,5 +1,5 @@
 //! The interface through which method handlers query the peer-to-peer network and consensus.
-use alloy_primitives::Bytes;
+use alloy_primitives::{B256, Bytes};
 pub use pervade_rpc_types::{ClusterStatus, PeerStatus, ProposerStatus, StallStatus};
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub trait ClusterView: Send + Sync {
     fn peer_count(&self) -> usize;
     /// Broadcasts a transaction that the pool has accepted. It never blocks. If the queue is full, the transaction is
     /// rebroadcast later.
-    fn publish(&self, encoded: Bytes);
+    fn publish(&self, hash: B256, encoded: Bytes);
 }
 
 /// The cluster view that the handlers share, or `None` on a node without a network.

@@ -113,7 +113,7 @@ impl JoinTask {
         let signature = self.key.sign(&transaction).await?;
         let transaction: Bytes = TxEnvelope::from(transaction.into_signed(signature)).encoded_2718().into();
         let hash = self.pool.submit(transaction.clone()).await?;
-        self.view.publish(transaction);
+        self.view.publish(hash, transaction);
         tracing::info!(%proposal, transaction = %hash, "accepted the invitation to join the validator set");
         Ok(Some(hash))
     }

@@ -8,7 +8,7 @@
 use super::{batch, outbox::Outbox};
 use crate::{NodeError, ledger::Ledger, metrics, pacing::Pacing, shutdown::Shutdown};
 use alloy_eips::eip2718::Encodable2718;
-use alloy_primitives::{B256, Bytes, keccak256};
+use alloy_primitives::{B256, Bytes};
 use pervade_p2p::{
     EventQueue, GossipMessage, GossipVerdict, NetworkEvent, NetworkHandle, Topic,
     limits::TRANSACTIONS_MESSAGE_BYTES_MAX,
@@ -47,7 +47,8 @@ const REBROADCAST_TRANSACTIONS_MAX: usize = 2 * batch::BATCH_TRANSACTIONS_MAX;
 
 /// A transaction that is rebroadcast until it leaves the pool. It was either submitted locally or restored from the
 /// pool's journal.
-struct TrackedTransaction {
+#[derive(Debug)]
+pub(super) struct TrackedTransaction {
     hash: B256,
     encoded: Bytes,
     sent_at: Instant,
@@ -57,9 +58,9 @@ struct TrackedTransaction {
 }
 
 impl TrackedTransaction {
-    fn new(encoded: Bytes, sent_at: Instant) -> Self {
+    pub(super) fn new(hash: B256, encoded: Bytes, sent_at: Instant) -> Self {
         let mut backoff = Backoff::new(REBROADCAST_DELAY, REBROADCAST_DELAY_MAX);
-        Self { hash: keccak256(&encoded), encoded, sent_at, delay: backoff.fail(), backoff }
+        Self { hash, encoded, sent_at, delay: backoff.fail(), backoff }
     }
 
     /// Returns whether the transaction is due for a rebroadcast.
@@ -77,7 +78,7 @@ impl TrackedTransaction {
 
 /// Broadcasts the transactions that the pool accepted from local clients, until shutdown.
 pub(super) async fn broadcast(
-    mut queue: mpsc::Receiver<Bytes>,
+    mut queue: mpsc::Receiver<TrackedTransaction>,
     network: NetworkHandle,
     pool: TxPool,
     ledger: Ledger,
@@ -87,7 +88,7 @@ pub(super) async fn broadcast(
     let mut ticker = interval(REBROADCAST_PERIOD);
     let mut outbox = Outbox::default();
     let mut block_period = Duration::ZERO;
-    let mut arrived = Vec::new();
+    let mut arrived: Vec<TrackedTransaction> = Vec::new();
     loop {
         let now = Instant::now();
         let due_at = outbox.due_at(block_period, now);
@@ -112,11 +113,9 @@ pub(super) async fn broadcast(
             }
         }
 
-        let now = Instant::now();
         let queued = std::iter::from_fn(|| queue.try_recv().ok()).take(BROADCAST_QUEUE_MAX);
-        for encoded in arrived.drain(..).chain(queued) {
-            let transaction = TrackedTransaction::new(encoded.clone(), now);
-            outbox.push(encoded);
+        for transaction in arrived.drain(..).chain(queued) {
+            outbox.push(transaction.encoded.clone());
             if !outbox.is_ready() && pool.is_urgent(&transaction.hash) {
                 outbox.mark_urgent();
             }
@@ -129,7 +128,7 @@ pub(super) async fn broadcast(
 
     // Send the rest, because these transactions were acknowledged and the node may stay down for a long time.
     let mut last = outbox.take(Instant::now());
-    last.extend(std::iter::from_fn(|| queue.try_recv().ok()));
+    last.extend(std::iter::from_fn(|| queue.try_recv().ok()).map(|transaction| transaction.encoded));
     publish(&last, &network).await;
 }
 
@@ -140,7 +139,9 @@ fn restored_transactions(pool: &TxPool) -> VecDeque<TrackedTransaction> {
     let sent_at = Instant::now();
     let by_sender = content.pending.into_values().chain(content.queued.into_values());
     let transactions = by_sender.flat_map(BTreeMap::into_values).take(TRACKED_MAX);
-    transactions.map(|pooled| TrackedTransaction::new(pooled.transaction.encoded_2718().into(), sent_at)).collect()
+    transactions
+        .map(|pooled| TrackedTransaction::new(pooled.hash, pooled.transaction.encoded_2718().into(), sent_at))
+        .collect()
 }
 
 /// Stops tracking transactions that left the pool, and rebroadcasts overdue ones if any peer is connected.
@@ -275,7 +276,7 @@ mod tests {
         dev::DevNetwork,
     };
     use alloy_consensus::{SignableTransaction, Signed, TxEip1559, TxEnvelope, TxLegacy};
-    use alloy_primitives::{Address, Signature, TxKind, U256};
+    use alloy_primitives::{Address, Signature, TxKind, U256, keccak256};
     use alloy_signer::SignerSync;
     use pervade_chainspec::ChainSpec;
     use pervade_storage::{MemoryDisk, Storage, StorageOptions};
@@ -345,7 +346,7 @@ mod tests {
     #[test]
     fn rebroadcast_delay_doubles_up_to_cap() {
         let start = Instant::now();
-        let mut waiting = TrackedTransaction::new(Bytes::from_static(b"transaction"), start);
+        let mut waiting = TrackedTransaction::new(B256::ZERO, Bytes::from_static(b"transaction"), start);
         let mut seconds = Vec::new();
         for second in 0..200 {
             let now = start + Duration::from_secs(second);
@@ -361,7 +362,8 @@ mod tests {
     #[test]
     fn rebroadcast_pass_is_limited_and_round_robin() {
         let start = Instant::now();
-        let large = |byte: u8| TrackedTransaction::new(Bytes::from(vec![byte; 100 * 1024]), start);
+        let large =
+            |byte: u8| TrackedTransaction::new(B256::repeat_byte(byte), Bytes::from(vec![byte; 100 * 1024]), start);
         let mut tracked: VecDeque<_> = (0..5).map(large).collect();
         let ineligible = tracked[0].hash;
         let mut pass = |second| {
@@ -377,7 +379,7 @@ mod tests {
         assert_eq!(pass(21), [3, 4]);
         assert_eq!(tracked.len(), 5);
 
-        let small = |_| TrackedTransaction::new(Bytes::from_static(b"transaction"), start);
+        let small = |_| TrackedTransaction::new(B256::ZERO, Bytes::from_static(b"transaction"), start);
         let mut tracked: VecDeque<_> = (0..3 * batch::BATCH_TRANSACTIONS_MAX).map(small).collect();
         let pass = next_pass(&mut tracked, start + REBROADCAST_DELAY, |_| true);
         assert_eq!((pass.len(), tracked.len()), (REBROADCAST_TRANSACTIONS_MAX, 3 * batch::BATCH_TRANSACTIONS_MAX));

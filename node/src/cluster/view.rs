@@ -1,6 +1,7 @@
 //! The node's view of consensus and of its peers, for JSON-RPC, metrics and health probes.
+use super::transactions::TrackedTransaction;
 use crate::ledger::{Ledger, validators};
-use alloy_primitives::{Address, Bytes};
+use alloy_primitives::{Address, B256, Bytes};
 use parking_lot::RwLock;
 use pervade_consensus::SigningDisabledReason;
 use pervade_p2p::{Direction, NetworkHandle, PeerId, PeerInfo};
@@ -12,7 +13,7 @@ use pervade_storage::RecoveredBlock;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::sync::mpsc;
 
@@ -36,7 +37,7 @@ pub struct LocalView {
     behind: AtomicBool,
     caught_up: AtomicBool,
     earliest: u64,
-    broadcast_queue: mpsc::Sender<Bytes>,
+    broadcast_queue: mpsc::Sender<TrackedTransaction>,
     validator: RwLock<Option<Address>>,
 }
 
@@ -96,7 +97,12 @@ impl SigningStatus {
 }
 
 impl LocalView {
-    pub(super) fn new(network: NetworkHandle, head: u64, earliest: u64, broadcast_queue: mpsc::Sender<Bytes>) -> Self {
+    pub(super) fn new(
+        network: NetworkHandle,
+        head: u64,
+        earliest: u64,
+        broadcast_queue: mpsc::Sender<TrackedTransaction>,
+    ) -> Self {
         Self {
             network,
             consensus: RwLock::new(ConsensusStatus {
@@ -267,10 +273,10 @@ impl ClusterView for LocalView {
         self.network.peer_count()
     }
 
-    fn publish(&self, encoded: Bytes) {
+    fn publish(&self, hash: B256, encoded: Bytes) {
         // If the queue is full, the transaction stays in the local pool, and a validator includes it in its own next
         // proposal.
-        if self.broadcast_queue.try_send(encoded).is_err() {
+        if self.broadcast_queue.try_send(TrackedTransaction::new(hash, encoded, Instant::now())).is_err() {
             crate::metrics::transactions_dropped(1);
         }
     }

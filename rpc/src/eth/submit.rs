@@ -36,7 +36,7 @@ pub(super) async fn submit(api: &Api, encoded: Bytes) -> Result<B256, RpcError> 
     }
     let Some(cluster) = &api.context.cluster else { return Ok(api.pool().submit(encoded).await?) };
     let hash = api.pool().submit(encoded.clone()).await?;
-    cluster.publish(encoded);
+    cluster.publish(hash, encoded);
     Ok(hash)
 }
 

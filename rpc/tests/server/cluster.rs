@@ -1,6 +1,6 @@
 //! Tests the cluster methods: node status, sync progress, transaction broadcast, certificates and evidence.
 use crate::harness::{CHAIN_ID, TestNode, config};
-use alloy_primitives::{Address, Bytes, hex};
+use alloy_primitives::{Address, B256, Bytes, hex, keccak256};
 use parking_lot::Mutex;
 use pervade_chainspec::{
     ChainSpec, NetworkParams, ProtocolVersion, ValidatorConfig, encode_validator_set, validator_set_hash,
@@ -43,7 +43,8 @@ impl ClusterView for FixedCluster {
     fn peer_count(&self) -> usize {
         20
     }
-    fn publish(&self, encoded: Bytes) {
+    fn publish(&self, hash: B256, encoded: Bytes) {
+        assert_eq!(hash, keccak256(&encoded));
         self.published.lock().push(encoded);
     }
 }

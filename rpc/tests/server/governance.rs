@@ -231,7 +231,7 @@ impl ClusterView for FirstNode {
     fn peer_count(&self) -> usize {
         4
     }
-    fn publish(&self, _: Bytes) {}
+    fn publish(&self, _: B256, _: Bytes) {}
 }
 
 #[tokio::test(flavor = "multi_thread")]
