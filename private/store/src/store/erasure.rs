@@ -3,6 +3,7 @@
 //! The tombstone is recorded first, so covered data is neither served nor stored from then on. Every later step
 //! replaces one file atomically and can be repeated, so an interrupted erasure simply starts again.
 use super::{
+    compression::RECENT_PAGES,
     files::{self, Replacement},
     index::PartRef,
     part::{self, Encoded, Kind, Label, Part},
@@ -54,6 +55,7 @@ impl<'a> StreamEraser<'a> {
         for position in 0..count {
             self.erase_from_segment(position, &tombstone, thread::yield_now)?;
         }
+        RECENT_PAGES.clear();
         self.remove_unused_devices(&tombstone)?;
         files::sync_directory(&self.stream.directory)?;
         let _writer = self.stream.writer.lock();

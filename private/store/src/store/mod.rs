@@ -18,6 +18,7 @@
 mod answers;
 mod backup;
 mod check;
+mod compression;
 mod coverage;
 mod devices;
 mod erasure;

@@ -3,6 +3,7 @@
 //! Parts of a batch never repeat a message, and each has all leaves of its devices. A batch has several parts only if
 //! the reader's access was widened.
 use super::{
+    compression::{RECENT_PAGES, Reuse, deflate, inflate},
     files::{self, FRAME_HEADER_BYTES, Source},
     pages::Directory,
 };
@@ -13,17 +14,12 @@ use crate::{
     error::At,
     message::MessageCodec,
 };
-use flate2::{Compression, bufread::DeflateDecoder, write::DeflateEncoder};
-use std::{
-    io::{self, Read, Write},
-    ops::RangeInclusive,
-};
+use std::{io, ops::RangeInclusive, sync::Arc};
 
 /// The bytes that start a part. They tell a torn tail from corruption in the middle of a segment.
 pub const MAGIC: [u8; 4] = *b"PVP1";
-const COMPRESSION_LEVEL: u32 = 4;
-/// The factor by which signed messages inflate at most, unless they are unusually repetitive.
-const EXPECTED_INFLATION: usize = 3;
+/// The most devices of a read after which another one is likely to want their neighbors in the page.
+const FEW_DEVICES: usize = 16;
 /// The flags of a row. The second means that all of its messages have valid signatures.
 const HAS_SEED: u8 = 1;
 const IS_VERIFIED: u8 = 2;
@@ -176,14 +172,15 @@ impl<'a> Part<'a> {
 
     /// Returns the pages that can have any of some devices, whose numbers ascend.
     pub fn pages_with(&self, devices: &[u32]) -> Result<Vec<InflatedPage>, Error> {
+        let reuse = if devices.len() <= FEW_DEVICES { Reuse::Likely } else { Reuse::Unlikely };
         let pages = self.directory.iter().filter(|(_, range)| has_any(range, devices));
-        pages.map(|(offset, range)| self.page(offset, range)).collect()
+        pages.map(|(offset, range)| self.page(offset, range, reuse)).collect()
     }
 
     pub fn rows(&self) -> Result<Vec<Row>, Error> {
         let mut rows = Vec::new();
         for (offset, range) in self.directory.iter() {
-            rows.extend(self.page(offset, range)?.rows().at(&self.source.path)?);
+            rows.extend(self.page(offset, range, Reuse::Unlikely)?.rows().at(&self.source.path)?);
         }
         Ok(rows)
     }
@@ -196,8 +193,8 @@ impl<'a> Part<'a> {
         inflate(&self.source.frame(offset)?).and_then(|text| Evidence::read(&mut Reader(&text))).at(&self.source.path)
     }
 
-    fn page(&self, offset: u64, devices: RangeInclusive<u32>) -> Result<InflatedPage, Error> {
-        InflatedPage::new(&self.source.frame(self.body_offset + offset)?, devices).at(&self.source.path)
+    fn page(&self, offset: u64, devices: RangeInclusive<u32>, reuse: Reuse) -> Result<InflatedPage, Error> {
+        InflatedPage::new(&self.source.frame(self.body_offset + offset)?, devices, reuse).at(&self.source.path)
     }
 }
 
@@ -211,19 +208,19 @@ pub struct InflatedPage {
     /// The devices that the page can contain.
     devices: RangeInclusive<u32>,
     seeds: Vec<Seed>,
-    text: Vec<u8>,
+    text: Arc<[u8]>,
 }
 
 impl InflatedPage {
-    fn new(page: &[u8], devices: RangeInclusive<u32>) -> Result<Self, Invalid> {
+    fn new(page: &[u8], devices: RangeInclusive<u32>, reuse: Reuse) -> Result<Self, Invalid> {
         let mut reader = Reader(page);
         let seeds = reader.list("the number of seeds", BATCH_MESSAGES_MAX, |reader| reader.array("a seed"))?;
-        Ok(Self { devices, seeds, text: inflate(reader.0)? })
+        Ok(Self { devices, seeds, text: RECENT_PAGES.inflate(reader.0, reuse)? })
     }
 
     /// Returns the memory that the page takes.
     pub fn bytes(&self) -> usize {
-        self.seeds.len() * SEED_BYTES + self.text.capacity()
+        self.seeds.len() * SEED_BYTES + self.text.len()
     }
 
     /// Passes the messages of some devices, whose numbers ascend, to `visit`, each with the index of its device.
@@ -270,16 +267,4 @@ impl InflatedPage {
 fn read_row_head(reader: &mut Reader<'_>, device: &mut u32) -> Result<u8, Invalid> {
     *device = device.wrapping_add(reader.number("a device number")?);
     reader.byte("the flags of a row")
-}
-
-fn deflate(out: Vec<u8>, text: &[u8]) -> io::Result<Vec<u8>> {
-    let mut encoder = DeflateEncoder::new(out, Compression::new(COMPRESSION_LEVEL));
-    encoder.write_all(text)?;
-    encoder.finish()
-}
-
-fn inflate(compressed: &[u8]) -> Result<Vec<u8>, Invalid> {
-    let mut text = Vec::with_capacity(compressed.len() * EXPECTED_INFLATION);
-    DeflateDecoder::new(compressed).read_to_end(&mut text).map_err(|_| Invalid::Malformed("compressed data"))?;
-    Ok(text)
 }

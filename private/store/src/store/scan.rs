@@ -157,7 +157,7 @@ pub struct ScanVisitor {
     /// In the order of `numbers`, the index of each device among the caller's tags, and its latest message. The next one
     /// replaces only what differs.
     devices: Vec<(usize, StoredMessage)>,
-    /// The messages of the current batch, each with its place in `devices`.
+    /// The messages that have yet to be visited, each with its place in `devices`.
     found: Vec<(usize, DatedMessage)>,
 }
 
@@ -183,12 +183,22 @@ impl ScanVisitor {
                     }
                 };
                 page.visit_messages_of(&self.numbers, keep).at(path)?;
+                // The messages of a single part are in order, and need not wait until they have left the core's cache.
+                if batch.parts.len() == 1 && self.pass_on(commitment, &mut visit)?.is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
             }
         }
-        if batch.parts.len() > 1 {
-            self.found.sort_by_key(|(place, dated)| (*place, dated.index));
-        }
+        self.found.sort_by_key(|(place, dated)| (*place, dated.index));
+        self.pass_on(commitment, &mut visit)
+    }
 
+    /// Passes the messages that have been found to `visit`, until that breaks.
+    fn pass_on<E>(
+        &mut self,
+        commitment: &Commitment,
+        visit: &mut impl FnMut(usize, &StoredMessage) -> Result<ControlFlow<()>, E>,
+    ) -> Result<ControlFlow<()>, E> {
         for (place, dated) in self.found.drain(..) {
             let (index, stored) = &mut self.devices[place];
             stored.position.batch = commitment.number;
