@@ -303,7 +303,7 @@ impl Terms {
         let prices = host.gas_params().clone();
         let mut step =
             |interpreter: &mut Interpreter<EthInterpreter>| interpreter.step(&INSTRUCTIONS, &fork.gas, &mut host);
-        let mut loops = Loops::new(self.code.original_byte_slice(), &calldata, &buffer, &fork.gas);
+        let mut loops = Loops::new(self, fork, &calldata, &buffer);
 
         let gas_base = self.rules.terms.gas_base;
         let mut next_check = gas.saturating_sub(gas_base);
@@ -325,6 +325,7 @@ impl Terms {
                 }
             }
         };
+        loops.finish();
         (interpreter, result)
     }
 }

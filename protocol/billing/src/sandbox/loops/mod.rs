@@ -10,16 +10,21 @@
 //!
 //! A round of a trace either has exactly the interpreter's effects on the stack, the memory and the gas, or has none. The
 //! interpreter runs each round that takes another branch, fails or lacks gas, so it alone produces results and errors.
+//!
+//! A trace depends only on the code and the prices. A thread that bills many items therefore records each loop once.
 mod operation;
 mod recorder;
 #[cfg(test)]
 mod tests;
 mod trace;
 
+use super::{Fork, Terms};
+use alloy_primitives::B256;
 use recorder::{Progress, Recorder};
 use revm::{
     context_interface::cfg::GasParams,
-    interpreter::{GasTable, InstructionResult, Interpreter, interpreter::EthInterpreter, interpreter_types::Jumps},
+    interpreter::{InstructionResult, Interpreter, interpreter::EthInterpreter, interpreter_types::Jumps},
+    primitives::hardfork::SpecId,
 };
 use std::{cell::RefCell, collections::BTreeMap};
 use trace::{Machine, Registers, Trace};
@@ -33,6 +38,42 @@ const RECORDED_MAX: usize = 1 << 15;
 /// The most credit of a trace. A whole round earns one, and the abandoned round that ends each run costs one. A trace
 /// without credit is dropped, so it cannot waste much more work than it has done.
 const CREDIT_MAX: u64 = 8;
+/// The most traces that are kept for the next call. Each takes less than 64 KiB.
+const KEPT_TRACES_MAX: usize = 32;
+
+thread_local! {
+    /// What the last call with a trace on this thread has learned.
+    static LEARNED: RefCell<Option<Learned>> = const { RefCell::new(None) };
+}
+
+/// What calls have found out about the loops of some code, at the prices of one fork.
+struct Learned {
+    code_hash: B256,
+    spec: SpecId,
+    /// The visits of each offset in the code.
+    visits: Vec<u8>,
+    /// The traces by their offset, each with its credit.
+    traces: BTreeMap<usize, (Trace, u64)>,
+    registers: Option<Box<Registers>>,
+}
+
+impl Learned {
+    /// Takes over what this thread knows of some terms, if anything.
+    fn take(terms: &Terms, spec: SpecId) -> Self {
+        let code_hash = terms.hash;
+        let is_same = |it: &mut Self| it.code_hash == code_hash && it.spec == spec;
+        let Some(mut learned) = LEARNED.with_borrow_mut(|last| last.take_if(is_same)) else {
+            let visits = vec![0; terms.code.original_byte_slice().len()];
+            return Self { code_hash, spec, visits, traces: BTreeMap::new(), registers: None };
+        };
+
+        // Only the visits of one call make an offset hot. One that has failed to be a trace keeps waiting.
+        for visits in &mut learned.visits {
+            *visits = if *visits < HOT_VISITS { 0 } else { *visits };
+        }
+        learned
+    }
+}
 
 /// The loops of one call.
 pub(super) struct Loops<'a> {
@@ -40,25 +81,28 @@ pub(super) struct Loops<'a> {
     calldata: &'a [u8],
     /// The buffer of the interpreter's memory.
     memory: &'a RefCell<Vec<u8>>,
-    gas: &'a GasTable,
-    /// The visits of each offset in the code.
-    visits: Vec<u8>,
-    /// The traces by their offset, each with its credit.
-    traces: BTreeMap<usize, (Trace, u64)>,
-    registers: Option<Box<Registers>>,
+    fork: &'a Fork,
+    learned: Learned,
     recorded: usize,
 }
 
 impl<'a> Loops<'a> {
-    pub(super) fn new(code: &'a [u8], calldata: &'a [u8], memory: &'a RefCell<Vec<u8>>, gas: &'a GasTable) -> Self {
-        let visits = vec![0; code.len()];
-        Self { code, calldata, memory, gas, visits, traces: BTreeMap::new(), registers: None, recorded: 0 }
+    pub(super) fn new(terms: &'a Terms, fork: &'a Fork, calldata: &'a [u8], memory: &'a RefCell<Vec<u8>>) -> Self {
+        let code = terms.code.original_byte_slice();
+        Self { code, calldata, memory, fork, learned: Learned::take(terms, fork.spec), recorded: 0 }
+    }
+
+    /// Ends the call, and leaves its traces to the next one on this thread.
+    pub(super) fn finish(self) {
+        if (1..=KEPT_TRACES_MAX).contains(&self.learned.traces.len()) {
+            LEARNED.set(Some(self.learned));
+        }
     }
 
     /// Notes that the interpreter is at a `JUMPDEST`, and returns whether it is worth calling [`Self::advance`].
     #[inline]
     pub(super) fn is_hot(&mut self, offset: usize) -> bool {
-        let Some(visits) = self.visits.get_mut(offset) else { return false };
+        let Some(visits) = self.learned.visits.get_mut(offset) else { return false };
         if *visits == HAS_TRACE {
             return true;
         }
@@ -80,7 +124,7 @@ impl<'a> Loops<'a> {
         mut step: impl FnMut(&mut Interpreter<EthInterpreter>) -> Result<(), InstructionResult>,
     ) -> Result<(), InstructionResult> {
         let start = interpreter.bytecode.pc();
-        if let Some((trace, credit)) = self.traces.get_mut(&start) {
+        if let Some((trace, credit)) = self.learned.traces.get_mut(&start) {
             let machine = Machine {
                 stack: interpreter.stack.data_mut(),
                 memory: &mut self.memory.borrow_mut(),
@@ -88,16 +132,16 @@ impl<'a> Loops<'a> {
                 gas: &mut interpreter.gas,
                 prices,
             };
-            let rounds = trace.run(machine, gas_kept, self.registers.get_or_insert_default());
+            let rounds = trace.run(machine, gas_kept, self.learned.registers.get_or_insert_default());
             *credit = credit.saturating_add(rounds).saturating_sub(1).min(CREDIT_MAX);
             if *credit == 0 {
-                self.traces.remove(&start);
+                self.learned.traces.remove(&start);
                 self.set_visits(start, HOT_VISITS);
             }
             return Ok(());
         }
 
-        let mut recorder = Recorder::new(self.code, self.gas, start);
+        let mut recorder = Recorder::new(self.code, &self.fork.gas, start);
         while self.recorded < RECORDED_MAX && interpreter.gas.remaining() >= gas_kept {
             self.recorded = self.recorded.saturating_add(1);
             let offset = interpreter.bytecode.pc();
@@ -107,7 +151,7 @@ impl<'a> Loops<'a> {
                 Some(Progress::Open) => {}
                 Some(Progress::Closed) => {
                     if let Some(trace) = recorder.finish() {
-                        self.traces.insert(start, (trace, CREDIT_MAX));
+                        self.learned.traces.insert(start, (trace, CREDIT_MAX));
                         self.set_visits(start, HAS_TRACE);
                     }
                     break;
@@ -118,7 +162,7 @@ impl<'a> Loops<'a> {
     }
 
     fn set_visits(&mut self, offset: usize, count: u8) {
-        if let Some(visits) = self.visits.get_mut(offset) {
+        if let Some(visits) = self.learned.visits.get_mut(offset) {
             *visits = count;
         }
     }

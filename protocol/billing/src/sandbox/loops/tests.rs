@@ -1,4 +1,5 @@
 //! Compares calls with and without traces, on random loops.
+use super::LEARNED;
 use crate::sandbox::{Fork, Terms};
 use alloy_primitives::{B256, Bytes, U256, keccak256};
 use pervade_rules::Rules;
@@ -147,18 +148,39 @@ impl Program {
     }
 }
 
+/// Checks that a call ends in the same state with and without traces.
+fn compare(terms: &Terms, calldata: &Bytes, gas: u64, seed: u64) {
+    let outcome = |uses_traces| {
+        let (interpreter, result) = terms.interpret(Fork::of(Rules::V3), calldata.clone(), gas, uses_traces);
+        let memory = interpreter.memory.context_memory().to_vec();
+        (result, interpreter.bytecode.pc(), interpreter.gas, interpreter.stack.into_data(), memory)
+    };
+    assert_eq!(outcome(true), outcome(false), "seed {seed}: {}", terms.code());
+}
+
 #[test]
 fn traces_leave_the_same_stack_memory_and_gas_as_the_interpreter() {
     let calldata = Bytes::from_iter((0..2_000_u32).map(|it| (it * it / 7) as u8));
-    let fork = Fork::of(Rules::V3);
     for seed in 0..3_000 {
         let terms = Terms::new(Program::random(seed).into(), Rules::V3);
         let gas = if seed % 4 == 0 { 2_000 + 5 * seed } else { 1_000_000 };
-        let outcome = |uses_traces| {
-            let (interpreter, result) = terms.interpret(fork, calldata.clone(), gas, uses_traces);
-            let memory = interpreter.memory.context_memory().to_vec();
-            (result, interpreter.bytecode.pc(), interpreter.gas, interpreter.stack.into_data(), memory)
-        };
-        assert_eq!(outcome(true), outcome(false), "seed {seed}: {}", terms.code());
+        compare(&terms, &calldata, gas, seed);
     }
+}
+
+#[test]
+fn the_traces_of_an_earlier_call_change_no_call_with_other_data_or_code() {
+    let inputs = [(2_000_u32, 7_u32), (4_000, 3), (50, 11)];
+    let inputs = inputs.map(|(length, divisor)| Bytes::from_iter((0..length).map(|it| (it * it / divisor) as u8)));
+    let mut inherited = 0;
+    for seed in 0..500 {
+        let terms = Terms::new(Program::random(seed).into(), Rules::V3);
+        for (calldata, gas) in inputs.iter().zip([1_000_000, 2_000 + 5 * seed, 1_000_000]) {
+            let is_known =
+                LEARNED.with_borrow(|last| last.as_ref().is_some_and(|it| it.code_hash == terms.code_hash()));
+            inherited += usize::from(is_known);
+            compare(&terms, calldata, gas, seed);
+        }
+    }
+    assert!(inherited > 50, "only {inherited} calls have begun with a trace");
 }
