@@ -50,9 +50,15 @@ pub(crate) fn recent_public_series(
     cases: &Cases<'_>,
     sources: &[Source],
 ) -> Result<Vec<Series>, OfferError> {
+    let is_private = |source: &Source| offer.streams.iter().any(|it| it.may_share(source));
+    // Reading a week of a private fleet only to drop it would take most of a draft's time.
+    if sources.iter().all(is_private) {
+        return Ok(vec![Series::default(); sources.len()]);
+    }
+
     let mut all = recent_series(chain, offer, cases, sources)?;
     for (source, series) in sources.iter().zip(&mut all) {
-        if offer.streams.iter().any(|it| it.may_share(source)) {
+        if is_private(source) {
             series.readings.clear();
         }
     }
