@@ -14,7 +14,7 @@ use pervade_contracts::private::{BatchHeader, PrivateStream, Side};
 use pervade_evm_ext::private::Reader;
 use pervade_p2p::limits::{PRIVATE_RESPONSE_BYTES_MAX, REQUESTS_IN_MAX};
 use pervade_private_access::NeighborSearch;
-use pervade_private_store::{Access, BATCH_MESSAGES_MAX, Scope, Store};
+use pervade_private_store::{Access, BATCH_MESSAGES_MAX, Commitment, Scope, Store};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::mpsc::{self, TrySendError},
@@ -70,12 +70,7 @@ pub(crate) fn respond(
     let members = head.members()?.listing(peer);
     let stream = head.state.stream(id)?;
 
-    // The follower may not have reached this block yet.
     let own = stream.as_ref().filter(|stream| Some(stream.member) == member);
-    if let Some(own) = own {
-        // The follower reports a failure, and the stored batches are served despite it.
-        let _ = settle_staged(head, store, id, own);
-    }
     // A member that reads the stream may have to show its evidence to an arbiter.
     let may_serve = own.is_some() || (member.is_some() && store.statistics(id).batches > 0);
     if may_serve && !record_tombstones(head, store, id)? {
@@ -100,10 +95,20 @@ pub(crate) fn respond(
             export(head, service, (id, &stream), (member, &members), scope, batches).map(Some)
         }
         (Request::Neighbors { last_batch, questions, .. }, Some(stream)) if !members.is_empty() => {
+            settle_for_search(head, store, (id, &stream), member);
             let answers = answer(head, store, (id, &stream), (member, &members), *last_batch, questions)?;
             Ok(Some(encode_answers(&answers)))
         }
         _ => Ok(Some(unavailable())),
+    }
+}
+
+/// Promotes all committed batches if the member `own` is the owner, because any of them can have the nearest reading.
+///
+/// The follower may not have reached them yet. It reports a failure, and the stored batches are served despite it.
+fn settle_for_search(head: &mut Head<'_>, store: &Store, (id, stream): (B256, &PrivateStream), own: Option<u32>) {
+    if own == Some(stream.member) {
+        let _ = settle_staged(head, store, id, stream);
     }
 }
 
@@ -137,10 +142,17 @@ fn export(
     // Only version 4 has margins, and the nodes of earlier releases take nothing but what they have asked for.
     let is_inexact = names_many(requested) && granted.iter().any(|it| it.margin > 0 && members.contains(&it.member));
 
+    let staged = store.staged(id);
     let mut response = Vec::new();
     let mut messages = 0u64;
     for number in batches {
         let header = head.state.batch(id, *number)?;
+        // A promotion verifies each signature, so a reader waits only for the batches of its response. The follower
+        // promotes the others, and reports a failure.
+        if let Some(commitment) = header.as_ref().map(Commitment::from).filter(|it| staged.contains(&it.header)) {
+            let _ = store.promote(id, &commitment);
+        }
+
         let mut item = None;
         if let Some(batch) = header.as_ref().filter(|_| is_inexact) {
             let scopes = members.iter().filter_map(|member| scope(stream, &readers, *member, batch));
@@ -235,6 +247,9 @@ fn zones(
         for edge in [Side::Before, Side::After].into_iter().filter_map(|side| reader.edge(side)) {
             let (first, last) = edge.seconds(None).into_inner();
             if headers.iter().any(|batch| batch.overlaps(first, last + 1)) {
+                if zones.is_empty() {
+                    settle_for_search(head, store, (id, stream), own);
+                }
                 zones.push(zone(head, &mut search, reader, edge)?);
             }
         }

@@ -421,3 +421,16 @@ fn only_a_device_without_messages_can_get_a_key() {
     });
     assert_eq!(accepted, [false, true]);
 }
+
+#[test]
+fn an_owner_serves_a_committed_batch_without_promoting_the_rest_of_its_backlog() {
+    let network = Network::new();
+    let owner = network.owner();
+    network.grant(READER, None, 0, ALWAYS);
+    network.sync(&owner, &[]);
+    for value in 1..=3 {
+        network.commit_unseen(&owner, &[("a", value)]);
+    }
+    assert!(is_served(&network, &owner, READER, &[], 2));
+    assert_eq!(owner.values(network.tag("a")), [2]);
+}
