@@ -122,6 +122,8 @@ struct Nearest {
     second: Option<u64>,
     /// The first [`NEIGHBOR_COPIES_MAX`] messages that have a reading in that second.
     messages: BTreeSet<Position>,
+    /// Whether the search has run out of time, so that a nearer reading can exist.
+    is_unfinished: bool,
 }
 
 impl NeighborSearch<'_> {
@@ -137,10 +139,14 @@ impl NeighborSearch<'_> {
         questions: &[NeighborQuestion],
         check: &dyn Fn() -> Result<(), E>,
     ) -> Result<Vec<Option<u64>>, E> {
-        Ok(self.locate(state, questions, check)?.into_iter().map(|it| it.second).collect())
+        let found = self.locate::<E>(state, questions, &|| check().map(ControlFlow::Continue))?;
+        Ok(found.into_iter().map(|it| it.second).collect())
     }
 
     /// Answers a reader's questions about counters. The caller lowers the answers for any batches that the store lacks.
+    ///
+    /// Meters that never send the counter make the search read the whole reach. Once `has_time` fails, it finishes only
+    /// the first open question, so that a reader that repeats the others gets all answers in the end.
     ///
     /// # Errors
     /// Returns an error if the state or the store cannot be read.
@@ -148,11 +154,22 @@ impl NeighborSearch<'_> {
         &mut self,
         state: &mut PrivateState<'_, StateView>,
         questions: &[NeighborQuestion],
+        has_time: &dyn Fn() -> bool,
     ) -> Result<NeighborAnswers, E> {
-        let found = self.locate::<E>(state, questions, &|| Ok(()))?;
+        let flow = || if has_time() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) };
+        let mut found = self.locate::<E>(state, questions, &|| Ok(flow()))?;
+        for (question, nearest) in questions.iter().zip(&mut found) {
+            if nearest.is_unfinished && self.is_counter(state, question.filter)? {
+                let mut alone = self.locate::<E>(state, &[*question], &|| Ok(ControlFlow::Continue(())))?;
+                *nearest = alone.swap_remove(0);
+                break;
+            }
+        }
+
         let mut counters = Vec::new();
         for (question, nearest) in questions.iter().zip(found) {
-            counters.push(self.is_counter(state, question.filter)?.then_some(nearest));
+            let is_answered = !nearest.is_unfinished && self.is_counter(state, question.filter)?;
+            counters.push(is_answered.then_some(nearest));
         }
 
         let mut shown = BTreeMap::<u64, BTreeSet<Position>>::new();
@@ -175,7 +192,7 @@ impl NeighborSearch<'_> {
             }
         }
 
-        // The reader asks again for the neighbors that have not fit.
+        // The reader asks again for the neighbors that have not fit, and for those that were not found in time.
         let through = *self.batches.end();
         let answer = |nearest: Option<Nearest>| {
             let sent = nearest.filter(|it| it.messages.iter().all(|message| batches.contains_key(&message.batch)));
@@ -211,16 +228,21 @@ impl NeighborSearch<'_> {
     }
 
     /// Searches outward from each edge in growing steps. All devices of an edge share a step, so each inflates a page once.
+    ///
+    /// Once `check` breaks, it reads no further batches, and marks the questions that need them as unfinished.
     fn locate<E: From<StorageError> + From<Error>>(
         &mut self,
         state: &mut PrivateState<'_, StateView>,
         questions: &[NeighborQuestion],
-        check: &dyn Fn() -> Result<(), E>,
+        check: &dyn Fn() -> Result<ControlFlow<()>, E>,
     ) -> Result<Vec<Nearest>, E> {
         let mut found = vec![Nearest::default(); questions.len()];
         let mut by_edge = BTreeMap::<Edge, Vec<usize>>::new();
         for (index, question) in questions.iter().enumerate() {
-            check()?;
+            if check()?.is_break() {
+                found[index].is_unfinished = true;
+                continue;
+            }
             if self.is_early(question.edge) {
                 found[index].second = Some(question.edge.time);
                 continue;
@@ -231,7 +253,7 @@ impl NeighborSearch<'_> {
             by_edge.entry(question.edge).or_default().push(index);
         }
 
-        for (edge, mut open) in by_edge {
+        'edges: for (edge, mut open) in by_edge {
             let mut distances = 0..=FIRST_STEP_SECONDS.min(edge.reach());
             while !open.is_empty() && !distances.is_empty() {
                 let mut by_tag = BTreeMap::<B256, Vec<usize>>::new();
@@ -243,7 +265,10 @@ impl NeighborSearch<'_> {
                 if let Some(scan) = self.store.scan(self.stream, &tags, &self.batches, times_ms(edge, &distances))? {
                     let mut visitor = scan.visitor(&tags)?;
                     while !scan.is_finished() {
-                        check()?;
+                        if check()?.is_break() {
+                            open.iter().for_each(|index| found[*index].is_unfinished = true);
+                            continue 'edges;
+                        }
                         let mut loaded = scan.load(LOAD_BYTES)?;
                         loaded.retain(|batch| !(self.is_omitted)(batch.number()));
                         for batch in &loaded {

@@ -17,12 +17,17 @@ use pervade_contracts::private::{BatchHeader, PrivateStream, Side, reaches_far};
 use pervade_evm_ext::private::Reader;
 use pervade_private_access::{NeighborAnswer, NeighborAnswers, NeighborQuestion, NeighborSearch};
 use pervade_private_store::{Commitment, Error, Scope, Store};
-use std::{collections::BTreeSet, time::Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 /// The most questions that wait for one stream. A bill repeats those that are dropped.
 const WAITING_MAX: usize = 1 << 16;
 /// The most batches that a server can lack, and still check for each answer whether they matter.
 const LACKING_MAX: usize = 1_024;
+/// The time after which a server finishes only one more question. The reader expects a response within 10 seconds.
+const SEARCH_TIME_TARGET: Duration = Duration::from_secs(4);
 
 /// The questions that wait for one stream, each after the last batch that its bill counts.
 #[derive(Debug, Default)]
@@ -81,7 +86,10 @@ pub(crate) fn answer(
     };
     let mut search = NeighborSearch::new(store, id, head.spec.signing_domain(), head.time);
     search.batches = 0..=last_batch;
-    let NeighborAnswers { answers: found, batches } = search.answer::<PrivateError>(&mut head.state, &allowed)?;
+    let started = Instant::now();
+    let has_time = || started.elapsed() < SEARCH_TIME_TARGET;
+    let NeighborAnswers { answers: found, batches } =
+        search.answer::<PrivateError>(&mut head.state, &allowed, &has_time)?;
 
     let mut found = found.into_iter();
     let mut answers = Vec::new();

@@ -4,7 +4,10 @@ use super::{
     neighbors::{HOUR, MARGIN, wait_until},
     network::{AUDITOR, Network, OUTSIDER, OWNER, PROPERTY, READER, START, TestNode, node_id},
 };
-use crate::wire::{Request, decode_answers, decode_response};
+use crate::{
+    PrivateError,
+    wire::{Request, decode_answers, decode_response},
+};
 use alloy_primitives::{B256, I256, U256, keccak256};
 use alloy_sol_types::SolCall;
 use pervade_chainspec::params::SEMANTICS_ADDRESS;
@@ -13,9 +16,12 @@ use pervade_contracts::{
     agreements::Offer,
     private::{Edge, NEIGHBOR_COPIES_MAX, Side},
 };
-use pervade_private_access::{ANSWER_BATCHES_MAX, NeighborAnswer, NeighborAnswers, NeighborQuestion, PrivateStreams};
+use pervade_private_access::{
+    ANSWER_BATCHES_MAX, NeighborAnswer, NeighborAnswers, NeighborQuestion, NeighborSearch, PrivateStreams,
+};
 use pervade_private_store::{DeviceMessage, Message, encode_messages};
 use pervade_readings::series::SourceFilter;
+use std::cell::Cell;
 
 const MOVE_IN: u64 = START + 30 * HOUR;
 const MOVE_OUT: u64 = START + 40 * HOUR;
@@ -223,6 +229,31 @@ fn the_owner_answers_only_a_party_about_a_counter_at_an_edge_of_its_time() {
         let NeighborAnswers { answers, batches } = home.response(&home.owner, member, last_batch, question);
         assert_eq!((answers, batches.len()), (vec![NeighborAnswer::default()], 0), "{case}");
     }
+}
+
+#[test]
+fn a_search_that_runs_out_of_time_gives_at_least_one_answer_and_no_wrong_one() {
+    let home = Home::new();
+    let service = &home.owner.service;
+    let mut head = service.head().unwrap();
+    let mut search = NeighborSearch::new(&service.store, home.network.stream, head.spec.signing_domain(), head.time);
+    search.batches = 0..=BATCHES;
+    let [before, after] = NEIGHBORS.map(|second| NeighborAnswer { second: Some(second), through: BATCHES });
+
+    // The time ends at each check in turn, until the search has enough.
+    let mut outcomes = Vec::new();
+    for checks in 0_u32.. {
+        let count = Cell::new(0);
+        let has_time = || count.replace(count.get() + 1) < checks;
+        outcomes.push(search.answer::<PrivateError>(&mut head.state, &home.questions(), &has_time).unwrap().answers);
+        if count.get() <= checks {
+            break;
+        }
+    }
+    let partial = [before, NeighborAnswer::default()];
+    assert_eq!(outcomes[0], partial);
+    assert_eq!(outcomes[outcomes.len() - 1], [before, after]);
+    assert!(outcomes.iter().all(|it| *it == partial || *it == [before, after]), "{outcomes:?}");
 }
 
 #[test]

@@ -270,7 +270,7 @@ fn answer_questions(fixture: &Fixture) {
         owner.batches = 0..=last_batch;
         reader.batches = 0..=last_batch;
 
-        let response = owner.answer::<AgreementError>(&mut state, &questions).unwrap();
+        let response = owner.answer::<AgreementError>(&mut state, &questions, &|| true).unwrap();
         let scope = Scope::Devices(questions.iter().map(|it| it.device).collect());
         for (number, bytes) in &response.batches {
             let commitment = Commitment::from(&state.batch(stream, *number).unwrap().unwrap());
