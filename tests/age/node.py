@@ -20,6 +20,9 @@ Json = Any
 INTERFACES = json.loads((ROOT / "sdk/python/pervade_client/interfaces.json").read_text())
 TRANSACTION_GAS = 16_000_000
 BATCH_CALLS = 50
+# A node is idle once it has used less than this share of a core for this time.
+IDLE_LOAD_MAX = 0.1
+IDLE_SECONDS = 2
 # The node's data directory, in the directory of its scope.
 DATA = "data"
 
@@ -98,13 +101,27 @@ class Node:
     def stop(self) -> None:
         assert self.process.kill(signal.SIGTERM) == 0, self.process.log()[-3000:]
 
-    def restart(self) -> float:
-        """Returns the seconds from the start of the process to its first answer."""
-        self.stop()
+    def start(self) -> float:
+        """Starts the stopped node, and returns the seconds from the start of the process to its first answer."""
         started = time.perf_counter()
         self.process.start()
         self.connect()
         return time.perf_counter() - started
+
+    def await_idle(self, seconds_max: int) -> None:
+        """Waits until the node's background work has ended, which would compete with the calls for the cores."""
+
+        def cpu_seconds() -> float:
+            fields = Path(f"/proc/{self.process.child.pid}/stat").read_text().rsplit(")", 1)[1].split()
+            user, system = map(int, fields[11:13])
+            return (user + system) / os.sysconf("SC_CLK_TCK")
+
+        self.connection.close()
+        for _ in range(seconds_max // IDLE_SECONDS):
+            before = cpu_seconds()
+            time.sleep(IDLE_SECONDS)
+            if cpu_seconds() - before < IDLE_LOAD_MAX * IDLE_SECONDS:
+                return
 
     def batch(self, method: str, parameters: Sequence[Sequence[Json]]) -> list[Json]:
         """Calls a method once for each list of parameters. The node runs the calls of a batch on all cores."""
