@@ -1,7 +1,8 @@
 //! The table of agreements.
 use super::{
     Row, Rows, Table,
-    page::{Paging, Position, Totals, position_after},
+    groups::{self, Listed, Listing},
+    page::{Paging, Position, position_after},
     row::View,
     selection::Selection,
 };
@@ -16,23 +17,21 @@ pub fn list_agreements(engine: &Agreements, viewer: &Viewer, filter: &AgreementF
 
 fn page(selection: &Selection<'_>, Rows { rows, omitted, now }: Rows<'_>) -> Result<AgreementPage> {
     let filter = selection.filter;
-    let mut found = Vec::new();
-    let mut totals = Totals::default();
-    for row in rows.naming(&selection.accounts(), &selection.things()) {
+    let after = position_after(filter, |id| rows.all.get(&id).map(|row| position(selection, row)))?;
+    let criteria = selection.criteria(Listing::Agreements);
+    let listed = groups::list(rows, &criteria, &Paging::of(filter), after, now, |row, matches| {
         let view = row.view(selection.has_private_role);
         if selection.admits(row, view, now)
             && (view.is_held || !filter.is_held)
             && has_payment(selection, view, now)
             && selection.finds(row, view, &row.payees, &view.bills)
         {
-            totals.add(row, view.sums, &view.bills, now);
-            found.push((position(selection, row), row));
+            matches.totals.add(row, view.sums, &view.bills, now);
+            matches.entries.push((position(selection, row), row));
         }
-    }
+    });
 
-    let count = found.len() as u64;
-    let after = position_after(filter, |id| rows.all.get(&id).map(|row| position(selection, row)))?;
-    let (shown, next) = Paging::of(filter).page(found, after);
+    let Listed { shown, next, count, totals } = listed;
     let summary = |row: &Row| row.summary(row.view(selection.has_private_role), selection.waits(row, now), now);
     let agreements = shown.into_iter().map(summary);
     Ok(match selection.is_confined {

@@ -1,7 +1,8 @@
 //! The table of bills.
 use super::{
     Row, Rows, Table,
-    page::{Paging, Position, Totals, position_after},
+    groups::{self, Listed, Listing},
+    page::{Paging, Position, position_after},
     row::Sums,
     selection::Selection,
 };
@@ -30,12 +31,16 @@ pub fn list_bills(engine: &Agreements, viewer: &Viewer, filter: &AgreementFilter
 
 fn page(engine: &Agreements, selection: &Selection<'_>, Rows { rows, omitted, now }: Rows<'_>) -> Result<BillPage> {
     let filter = selection.filter;
-    let mut found = Vec::new();
-    let mut totals = Totals::default();
-    for row in rows.naming(&selection.accounts(), &selection.things()) {
+    let after = position_after(filter, |cursor| {
+        let row = rows.all.get(&(cursor / CURSORS_PER_AGREEMENT))?.as_ref();
+        let mut entries = row.view(selection.has_private_role).bills.iter().map(|bill| Entry { row, bill });
+        entries.find(|entry| entry.cursor() == cursor).map(|entry| entry.position(selection))
+    })?;
+    let criteria = selection.criteria(Listing::Bills);
+    let listed = groups::list(rows, &criteria, &Paging::of(filter), after, now, |row, matches| {
         let view = row.view(selection.has_private_role);
         if view.bills.is_empty() || !selection.admits(row, view, now) {
-            continue;
+            return;
         }
         for bill in &view.bills {
             let entry = Entry { row, bill };
@@ -45,19 +50,13 @@ fn page(engine: &Agreements, selection: &Selection<'_>, Rows { rows, omitted, no
                 && selection.concerns(row, entry.payee())
                 && selection.finds(row, view, slice::from_ref(entry.payee()), slice::from_ref(bill))
             {
-                totals.add(row, Sums::of([bill]), slice::from_ref(bill), now);
-                found.push((entry.position(selection), entry));
+                matches.totals.add(row, Sums::of([bill]), slice::from_ref(bill), now);
+                matches.entries.push((entry.position(selection), entry));
             }
         }
-    }
+    });
 
-    let count = found.len() as u64;
-    let after = position_after(filter, |cursor| {
-        let row = rows.all.get(&(cursor / CURSORS_PER_AGREEMENT))?.as_ref();
-        let mut entries = row.view(selection.has_private_role).bills.iter().map(|bill| Entry { row, bill });
-        entries.find(|entry| entry.cursor() == cursor).map(|entry| entry.position(selection))
-    })?;
-    let (shown, next) = Paging::of(filter).page(found, after);
+    let Listed { shown, next, count, totals } = listed;
     let bills = shown.into_iter().map(|entry| entry.summary(engine, selection.has_private_role, now)).collect();
     Ok(BillPage { bills, next, count, totals: totals.list(), omitted, hidden: totals.hidden, loading: totals.loading })
 }

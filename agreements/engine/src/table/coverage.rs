@@ -1,5 +1,5 @@
 //! Finds the agreements that cover the range of a correction.
-use super::{BoundedRows, Row, Table};
+use super::{ALL_IDS, BoundedRows, Row, Table};
 use crate::{
     AgreementError, AgreementHost, Agreements, Membership,
     error::{Result, internal},
@@ -86,7 +86,12 @@ fn during(engine: &Agreements, times_ms: &Range<u64>, things: &[B256]) -> Result
 
 fn overlapping(rows: &BoundedRows, times_ms: &Range<u64>, things: &[B256]) -> Vec<Arc<Row>> {
     let overlaps = |row: &&Row| row.start(None) <= times_ms.end / 1_000 && times_ms.start / 1_000 <= row.end(None);
-    rows.naming(&[], things).into_iter().filter(overlaps).filter_map(|row| rows.all.get(&row.id)).cloned().collect()
+    rows.naming(&[], things, ALL_IDS)
+        .into_iter()
+        .filter(overlaps)
+        .filter_map(|row| rows.all.get(&row.id))
+        .cloned()
+        .collect()
 }
 
 /// Returns whether an agreement names a thing that a correction covers, or may do so because its items are unknown.

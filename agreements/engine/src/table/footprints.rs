@@ -6,7 +6,7 @@
 //!
 //! The table only rules agreements out. A search first follows the logs to the latest block, and [`Candidates`] lists every
 //! agreement without a current row, so a table that lags or is full costs time but hides nothing.
-use super::{TableState, ids_under};
+use super::{ALL_IDS, TableState, ids_under};
 use crate::{
     Agreement, Agreements,
     details::devices,
@@ -203,7 +203,7 @@ impl Candidates {
 
     fn among(state: &TableState, wanted: &Wanted, now: u64) -> Self {
         let rows = &state.rows;
-        let mut matching = ids_under(&rows.by_footprint, &Vec::from_iter(wanted.keys.iter().copied()));
+        let mut matching = ids_under(&rows.by_footprint, &Vec::from_iter(wanted.keys.iter().copied()), ALL_IDS);
         matching.retain(|id| {
             !state.stale.contains(id) && rows.all.get(id).is_some_and(|row| wanted.admits(&row.footprint, now))
         });

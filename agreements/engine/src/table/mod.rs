@@ -14,6 +14,7 @@ mod agreements;
 mod bills;
 mod coverage;
 mod footprints;
+mod groups;
 mod page;
 mod row;
 mod saved;
@@ -39,6 +40,7 @@ use crate::{
 use alloy_primitives::{Address, B256, Log, U256};
 use alloy_sol_types::SolEvent;
 use footprints::Footprint;
+use groups::Summaries;
 use parking_lot::{Mutex, MutexGuard};
 use pervade_contracts::{
     addresses::GOVERNANCE_ADDRESS,
@@ -50,12 +52,15 @@ use pervade_contracts::{
 use pervade_storage::{LogFilter, Storage};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 /// The size of all rows. It is enough for about 100,000 shipments.
 const ROWS_BYTES_MAX: usize = 256 << 20;
+/// The IDs of all rows.
+const ALL_IDS: RangeInclusive<u64> = 0..=u64::MAX;
 /// The time for which one call reads rows, unless the node's limit for calls is less than twice that.
 const LOADING_TIME_MAX: Duration = Duration::from_secs(2);
 /// The time for which [`update_table`] keeps the lists waiting, unless one row takes longer.
@@ -324,6 +329,7 @@ struct BoundedRows {
     by_thing: BTreeSet<(B256, u64)>,
     /// The IDs of the rows with each key of a [`Footprint`].
     by_footprint: BTreeSet<(u64, u64)>,
+    summaries: Summaries,
     bytes: usize,
 }
 
@@ -331,6 +337,7 @@ impl BoundedRows {
     /// Adds a row whose ID is not among the rows.
     fn insert(&mut self, row: Arc<Row>, bytes_max: usize) {
         self.bytes += row.bytes();
+        self.summaries.invalidate(row.id);
         self.ranks.insert((row.rank, row.id));
         self.by_account.extend(row.named_accounts().map(|account| (account, row.id)));
         self.by_thing.extend(row.named_things().map(|thing| (thing, row.id)));
@@ -346,6 +353,7 @@ impl BoundedRows {
     fn remove(&mut self, id: u64) {
         if let Some(row) = self.all.remove(&id) {
             self.bytes -= row.bytes();
+            self.summaries.invalidate(id);
             self.ranks.remove(&(row.rank, id));
             for account in row.named_accounts() {
                 self.by_account.remove(&(account, id));
@@ -359,13 +367,14 @@ impl BoundedRows {
         }
     }
 
-    /// Returns the rows that name one of `accounts` and one of `things`, by ascending ID. An empty list admits all.
-    fn naming(&self, accounts: &[Address], things: &[B256]) -> Vec<&Row> {
+    /// Returns the rows with an ID `within` a range that name one of `accounts` and one of `things`, by ascending ID. An
+    /// empty list admits all.
+    fn naming(&self, accounts: &[Address], things: &[B256], within: RangeInclusive<u64>) -> Vec<&Row> {
         let ids = match (things, accounts) {
-            ([], []) => return self.all.values().map(Arc::as_ref).collect(),
-            ([], _) => ids_under(&self.by_account, accounts),
+            ([], []) => return self.all.range(within).map(|(_, row)| row.as_ref()).collect(),
+            ([], _) => ids_under(&self.by_account, accounts, within),
             // An account can have all agreements, so the things lead.
-            _ => ids_under(&self.by_thing, things),
+            _ => ids_under(&self.by_thing, things, within),
         };
         let is_named =
             |id: &u64| accounts.is_empty() || accounts.iter().any(|it| self.by_account.contains(&(*it, *id)));
@@ -373,9 +382,10 @@ impl BoundedRows {
     }
 }
 
-/// Returns the IDs that an index has under any of some keys.
-fn ids_under<K: Copy + Ord>(index: &BTreeSet<(K, u64)>, keys: &[K]) -> BTreeSet<u64> {
-    keys.iter().flat_map(|key| index.range((*key, 0)..=(*key, u64::MAX))).map(|(_, id)| *id).collect()
+/// Returns the IDs `within` a range that an index has under any of some keys.
+fn ids_under<K: Copy + Ord>(index: &BTreeSet<(K, u64)>, keys: &[K], within: RangeInclusive<u64>) -> BTreeSet<u64> {
+    let (first, last) = within.into_inner();
+    keys.iter().flat_map(|key| index.range((*key, first)..=(*key, last))).map(|(_, id)| *id).collect()
 }
 
 #[cfg(test)]
@@ -407,7 +417,7 @@ mod tests {
             row.accounts = accounts;
             rows.insert(Arc::new(row), usize::MAX);
         }
-        let ids = |accounts: &[Address]| Vec::from_iter(rows.naming(accounts, &[]).iter().map(|row| row.id));
+        let ids = |accounts: &[Address]| Vec::from_iter(rows.naming(accounts, &[], ALL_IDS).iter().map(|row| row.id));
         assert_eq!(ids(&[second, first]), [1, 2]);
         assert_eq!(ids(&[]), [1, 2, 3]);
 
@@ -425,8 +435,9 @@ mod tests {
             row.accounts = vec![Address::repeat_byte(id)];
             rows.insert(Arc::new(row), usize::MAX);
         }
-        let ids =
-            |accounts: &[Address]| Vec::from_iter(rows.naming(accounts, &[device, fleet]).iter().map(|row| row.id));
+        let ids = |accounts: &[Address]| {
+            Vec::from_iter(rows.naming(accounts, &[device, fleet], ALL_IDS).iter().map(|row| row.id))
+        };
         assert_eq!(ids(&[]), [1, 3]);
         assert_eq!(ids(&[2, 3].map(Address::repeat_byte)), [3]);
 

@@ -36,9 +36,25 @@ impl Paging {
         }
     }
 
-    fn compare(&self, a: &Position<'_>, b: &Position<'_>) -> Ordering {
+    pub(super) fn compare(&self, a: &Position<'_>, b: &Position<'_>) -> Ordering {
         let order = a.value.cmp(&b.value).then(a.cursor.cmp(&b.cursor));
         a.value.is_none().cmp(&b.value.is_none()).then(if self.is_descending { order.reverse() } else { order })
+    }
+
+    /// Keeps the rows of the page that follows a position, and the one beyond it. Returns the position of that one.
+    pub(super) fn shortlist<'a, T>(
+        &self,
+        rows: &mut Vec<(Position<'a>, T)>,
+        after: Option<Position<'_>>,
+    ) -> Option<Position<'a>> {
+        if let Some(after) = after {
+            rows.retain(|(position, _)| self.compare(position, &after).is_gt());
+        }
+        if rows.len() > self.limit {
+            rows.select_nth_unstable_by(self.limit, |a, b| self.compare(&a.0, &b.0));
+            rows.truncate(self.limit + 1);
+        }
+        rows.get(self.limit).map(|(position, _)| *position)
     }
 
     /// Returns the page that follows a position, and the cursor of the next one.
@@ -47,14 +63,8 @@ impl Paging {
         mut rows: Vec<(Position<'_>, T)>,
         after: Option<Position<'_>>,
     ) -> (Vec<T>, Option<u64>) {
-        if let Some(after) = after {
-            rows.retain(|(position, _)| self.compare(position, &after).is_gt());
-        }
-        let has_more = rows.len() > self.limit;
-        if has_more {
-            rows.select_nth_unstable_by(self.limit, |a, b| self.compare(&a.0, &b.0));
-            rows.truncate(self.limit);
-        }
+        let has_more = self.shortlist(&mut rows, after).is_some();
+        rows.truncate(self.limit);
         rows.sort_unstable_by(|a, b| self.compare(&a.0, &b.0));
         let next = rows.last().filter(|_| has_more).map(|(position, _)| position.cursor);
         (rows.into_iter().map(|(_, row)| row).collect(), next)
@@ -70,19 +80,22 @@ pub(super) fn position_after<'a>(
     filter.cursor.map(|cursor| find(cursor).ok_or_else(gone)).transpose()
 }
 
+/// The code, the decimal places and the token of a currency.
+type CurrencyKey = (String, u8, Address);
+
 /// Sums by currency.
-#[derive(Default)]
-pub(super) struct Totals<'a> {
-    by_currency: BTreeMap<(&'a str, u8, Address), (&'a Currency, Sums, Outstanding)>,
+#[derive(Clone, Default)]
+pub(super) struct Totals {
+    by_currency: BTreeMap<CurrencyKey, (Sums, Outstanding)>,
     /// The number of rows whose amounts the client may not see.
     pub(super) hidden: u64,
     /// The number of rows whose VAT the node must read again.
     pub(super) loading: u64,
 }
 
-impl<'a> Totals<'a> {
+impl Totals {
     /// Adds one row of a table, which has the `sums` of some bills of an agreement.
-    pub(super) fn add(&mut self, row: &'a Row, sums: Option<Sums>, bills: &[Receivable], now: u64) {
+    pub(super) fn add(&mut self, row: &Row, sums: Option<Sums>, bills: &[Receivable], now: u64) {
         let Some(sums) = sums else {
             self.hidden += 1;
             return;
@@ -92,25 +105,39 @@ impl<'a> Totals<'a> {
         let mut open = open.unwrap_or_default();
         open.without_invoice *= u64::from(row.is_sale());
 
-        let currency = &row.currency;
-        let key = (currency.code.as_str(), currency.decimals, row.token);
-        let (_, total, outstanding) =
-            self.by_currency.entry(key).or_insert((currency, Sums::default(), Outstanding::default()));
+        self.add_to((row.currency.code.clone(), row.currency.decimals, row.token), sums, open);
+    }
+
+    /// Adds the totals of other rows.
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.hidden += other.hidden;
+        self.loading += other.loading;
+        for (key, (sums, open)) in &other.by_currency {
+            self.add_to(key.clone(), *sums, *open);
+        }
+    }
+
+    fn add_to(&mut self, key: CurrencyKey, sums: Sums, open: Outstanding) {
+        let (total, outstanding) = self.by_currency.entry(key).or_default();
         *total = total.plus(sums);
         *outstanding = outstanding.plus(open);
     }
 
     pub(super) fn list(&self) -> Vec<CurrencyTotals> {
-        let show = |(currency, sums, open): &(&Currency, Sums, Outstanding)| CurrencyTotals {
-            currency: currency.code.clone(),
-            due: currency.format(sums.due),
-            held: currency.format(sums.held),
-            unpaid: currency.format(sums.unpaid),
-            payable: currency.format(open.payable),
-            overdue: currency.format(open.overdue),
-            without_invoice: open.without_invoice,
-        };
-        self.by_currency.values().map(show).collect()
+        let mut all = Vec::new();
+        for ((code, decimals, _), (sums, open)) in &self.by_currency {
+            let currency = Currency { code: code.clone(), decimals: *decimals };
+            all.push(CurrencyTotals {
+                currency: code.clone(),
+                due: currency.format(sums.due),
+                held: currency.format(sums.held),
+                unpaid: currency.format(sums.unpaid),
+                payable: currency.format(open.payable),
+                overdue: currency.format(open.overdue),
+                without_invoice: open.without_invoice,
+            });
+        }
+        all
     }
 }
 

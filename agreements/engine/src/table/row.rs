@@ -180,6 +180,13 @@ impl Row {
         }
     }
 
+    /// Returns the first Unix second after `now` at which the offer expires, or a bill that a client sees becomes overdue.
+    pub(super) fn next_change(&self, has_private_role: bool, now: u64) -> Option<u64> {
+        let expiry = (self.last_status == AgreementStatus::Offered).then(|| self.expiry.saturating_add(1));
+        let unpaid = self.view(has_private_role).bills.iter().filter(|bill| !bill.is_paid);
+        unpaid.filter_map(|bill| bill.due).map(|due| due.end).chain(expiry).filter(|time| *time > now).min()
+    }
+
     /// Returns the Unix second at which a period starts, or else the agreement.
     pub(super) fn start(&self, period: Option<u16>) -> u64 {
         self.boundaries.get(usize::from(period.unwrap_or(0))).copied().unwrap_or_default()
@@ -265,6 +272,11 @@ impl Row {
     #[cfg(test)]
     pub(super) fn reading_privately(self, device: B256) -> Self {
         Self { private: Some(Box::new(View { devices: vec![device], ..View::default() })), ..self }
+    }
+
+    #[cfg(test)]
+    pub(super) fn with_bill(self, bill: Receivable) -> Self {
+        Self { public: View { bills: vec![bill], ..View::default() }, ..self }
     }
 
     #[cfg(test)]

@@ -1,5 +1,9 @@
 //! The conditions of a filter that apply to a whole agreement.
-use super::{Row, row::View};
+use super::{
+    Row,
+    groups::{Criteria, Listing},
+    row::View,
+};
 use crate::{
     Agreements, Viewer,
     actions::name_agent,
@@ -122,14 +126,16 @@ impl<'a> Selection<'a> {
         })
     }
 
-    /// Returns the filter's account, if any, and its company. Every admitted row names one of them.
-    pub(super) fn accounts(&self) -> Vec<Address> {
-        self.member.iter().flat_map(|member| [member.signer.account, member.signer.party]).collect()
-    }
-
-    /// Returns the filter's device, if any, and its fleet or stream. Every admitted row lists one of them.
-    pub(super) fn things(&self) -> Vec<B256> {
-        self.filter.device.into_iter().chain(self.names.iter().copied()).collect()
+    /// Returns what tells the entries of this selection apart from those of another.
+    pub(super) fn criteria(&self, listing: Listing) -> Criteria {
+        Criteria {
+            listing,
+            filter: AgreementFilter { cursor: None, limit: None, ..self.filter.clone() },
+            has_private_role: self.has_private_role,
+            is_confined: self.is_confined,
+            accounts: self.member.iter().flat_map(|member| [member.signer.account, member.signer.party]).collect(),
+            names: self.names.clone(),
+        }
     }
 
     /// Returns whether an agreement meets the conditions other than the search, the payment and the held amount.
