@@ -1,5 +1,5 @@
 //! Finds the events that are logs: trigger firings, request results, erasures, corrections, agreements and the logs of contracts.
-use super::{AgreementFeed, BYTES_PER_EVENT, missing_block};
+use super::{AgreementFeed, BYTES_PER_EVENT, candidates::CANDIDATES_MAX, missing_block};
 use crate::{HistoryError, HistoryStores, corrections, private::latest_state, things::decode_enum};
 use alloy_consensus::Transaction as _;
 use alloy_primitives::{B256, Log, U64, U256};
@@ -9,7 +9,6 @@ use pervade_contracts::{
     IPrivateStreams::{AccessEnded, Committed, Erased, ReaderSet},
     ISettlement::HoldSet,
     IThings::{CorrectionChanged, Operation, Requested, StatusChanged, Triggered, reportCall},
-    addresses::AGREEMENTS_ADDRESS,
 };
 use pervade_evm_ext::{private::Reader, things};
 use pervade_private_access::decode_log;
@@ -19,10 +18,6 @@ use pervade_rpc_types::{
 use pervade_storage::{LogFilter, StateView, Storage, StorageError, Transaction};
 use std::time::{Duration, Instant};
 
-/// The maximum number of blocks whose logs one page covers.
-const RANGE_BLOCKS_MAX: u64 = 65_536;
-/// The maximum number of blocks whose receipts one page reads, for each source of logs.
-const CANDIDATES_MAX: usize = 1_024;
 /// The time after which a page ends with the current block.
 const READ_TIME_MAX: Duration = Duration::from_secs(1);
 /// The maximum size of a log's data or a response, in bytes. Larger ones are left out, so that every event fits in a
@@ -51,7 +46,7 @@ pub(super) enum PrivateChange {
 
 impl PrivateChange {
     /// The signatures of the logs that are changes.
-    const SIGNATURES: [B256; 4] =
+    pub(super) const SIGNATURES: [B256; 4] =
         [Committed::SIGNATURE_HASH, ReaderSet::SIGNATURE_HASH, HoldSet::SIGNATURE_HASH, AccessEnded::SIGNATURE_HASH];
 
     /// Returns the stream and the change of a log, if it is one.
@@ -76,45 +71,6 @@ pub(super) struct Logs {
     /// The matching events, each with its block and its weight against a page's limit.
     pub(super) events: Vec<(u64, usize, LoggedEvent)>,
     pub(super) private: Vec<PrivateLog>,
-}
-
-/// Returns the blocks from `first` to `last` that can have matching logs, and lowers `last` if there are too many. With
-/// `is_private`, private logs match too.
-pub(super) fn candidates(
-    storage: &Storage,
-    agreements: &dyn AgreementFeed,
-    filter: &EventFilter,
-    is_private: bool,
-    first: u64,
-    last: &mut u64,
-) -> Result<Vec<u64>, StorageError> {
-    let signatures = [
-        (EventKind::Firing, Triggered::SIGNATURE_HASH),
-        (EventKind::Request, StatusChanged::SIGNATURE_HASH),
-        (EventKind::Erasure, Erased::SIGNATURE_HASH),
-        (EventKind::Correction, CorrectionChanged::SIGNATURE_HASH),
-    ];
-    let wanted = signatures.into_iter().filter(|(kind, _)| filter.kinds.contains(kind));
-    let private = PrivateChange::SIGNATURES.into_iter().filter(|_| is_private);
-    let signatures: Vec<B256> = wanted.map(|(_, signature)| signature).chain(private).collect();
-    let searches = [
-        (!signatures.is_empty()).then(|| LogFilter { addresses: vec![THINGS_ADDRESS], topics: vec![signatures] }),
-        filter
-            .kinds
-            .contains(&EventKind::Agreement)
-            .then(|| LogFilter { addresses: vec![AGREEMENTS_ADDRESS], topics: vec![agreements.signatures().to_vec()] }),
-        (!filter.contract.is_empty()).then(|| LogFilter { addresses: filter.contract.clone(), topics: Vec::new() }),
-    ];
-    let mut blocks = Vec::new();
-    for search in searches.iter().flatten() {
-        *last = (*last).min(first.saturating_add(RANGE_BLOCKS_MAX - 1));
-        let found = storage.blocks_with_logs(search, first, *last, CANDIDATES_MAX)?;
-        *last = found.get(CANDIDATES_MAX - 1).copied().unwrap_or(*last);
-        blocks.extend(found);
-    }
-    blocks.sort_unstable();
-    blocks.dedup();
-    Ok(blocks)
 }
 
 /// Returns the events of the candidates up to `last`, and lowers `last` if the page is full earlier.

@@ -1,5 +1,6 @@
 //! The queries of sinks and archives: the feed of events, the IDs of things, and whole blocks.
 mod blocks;
+mod candidates;
 mod logs;
 mod private;
 mod readings;
@@ -134,7 +135,7 @@ fn page_through(
     // Each step can shorten the range. They are ordered by cost, so that little work is discarded.
     let candidates = match filter.without_blocks || filter.correction.is_some() {
         true => Vec::new(),
-        false => logs::candidates(storage, agreements, filter, view.is_some(), first, &mut last)?,
+        false => candidates::candidates(storage, agreements, filter, view.is_some(), first, &mut last)?,
     };
     let mut public = Vec::new();
     let mut skipped = Vec::new();
