@@ -62,11 +62,14 @@ pub fn walk(
         }
     };
 
-    // Many callers want only the newest log, so the first search in the index is short.
+    // Most callers want few logs, so each search in the index finds only as many blocks as all earlier ones together.
     let started = Instant::now();
     let mut newest = start.block;
     let mut is_first = true;
-    for blocks_max in [FIRST_BLOCKS, BLOCKS_MAX - FIRST_BLOCKS] {
+    let mut searched = 0;
+    while searched < BLOCKS_MAX {
+        let blocks_max = searched.max(FIRST_BLOCKS).min(BLOCKS_MAX - searched);
+        searched += blocks_max;
         let (blocks, rest) = storage.newest_blocks_with_logs(filter, 0, newest, blocks_max)?;
         for number in &blocks {
             // Always read the first block, so that every page makes progress.
