@@ -12,7 +12,7 @@ use alloy_consensus::Transaction as _;
 use alloy_primitives::{Address, B256, Bytes, KECCAK256_EMPTY};
 use jsonrpsee::server::RegisterMethodError;
 use pervade_evm_ext::{call_entries, contract_creation, internal_operations};
-use pervade_storage::{StateReader, StateView, StorageError};
+use pervade_storage::{Direction, Involvement, StateReader, StateView, StorageError};
 use serde_json::json as value;
 
 /// The supported version of the Otterscan API.
@@ -62,9 +62,11 @@ fn transaction_error(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcEr
     json(&replay(api, &block, |environment| call_entries(environment, &block, index))?.1)
 }
 
-/// Finds the first block whose state satisfies a monotonic predicate, by binary search over the retained states.
+/// Finds the first block whose state satisfies a monotonic predicate, by binary search over the retained states. A
+/// right `guess` ends the search after two steps.
 fn first_block(
     api: &Api,
+    guess: Option<u64>,
     predicate: impl Fn(&StateView) -> Result<bool, StorageError>,
 ) -> Result<Option<u64>, RpcError> {
     let mut before = api.storage().first_state();
@@ -76,8 +78,9 @@ fn first_block(
         // The predicate became true in genesis or before the oldest retained state.
         return Ok((before == 0).then_some(0));
     }
+    let mut guesses = guess.into_iter().flat_map(|number| [number, number.saturating_sub(1)]);
     while since.saturating_sub(before) > 1 {
-        let middle = before.midpoint(since);
+        let middle = guesses.find(|it| before < *it && *it < since).unwrap_or_else(|| before.midpoint(since));
         if predicate(&api.storage().view_at(middle)?)? { since = middle } else { before = middle }
     }
     Ok(Some(since))
@@ -87,7 +90,8 @@ fn by_sender_and_nonce(api: &Api, arguments: &Arguments<'_>) -> Result<Json, Rpc
     let sender = address(arguments)?;
     let nonce = blocks::number(arguments, 1)? as u64;
     let used = |view: &StateView| Ok(view.account(&sender)?.is_some_and(|account| account.nonce > nonce));
-    let Some(block) = first_block(api, used)?.map(|number| api.storage().block(number)).transpose()?.flatten() else {
+    let Some(block) = first_block(api, None, used)?.map(|number| api.storage().block(number)).transpose()?.flatten()
+    else {
         return json(&());
     };
     let mut transactions = block.block.body.transactions.iter().zip(&block.senders);
@@ -97,8 +101,11 @@ fn by_sender_and_nonce(api: &Api, arguments: &Arguments<'_>) -> Result<Json, Rpc
 
 pub(crate) fn contract_creator(api: &Api, arguments: &Arguments<'_>) -> Result<Json, RpcError> {
     let contract = address(arguments)?;
+    // The index knows the contracts that a transaction has created directly.
+    let mut indexed = api.storage().blocks_with_account(Involvement::Created(contract), 0, Direction::Forward)?;
+    let guess = indexed.next().transpose()?;
     // Genesis contracts have no creator.
-    let number = first_block(api, |view| has_code(view, &contract))?.filter(|number| *number > 0);
+    let number = first_block(api, guess, |view| has_code(view, &contract))?.filter(|number| *number > 0);
     let Some(block) = number.map(|number| api.storage().block(number)).transpose()?.flatten() else {
         return json(&());
     };

@@ -46,7 +46,9 @@ async fn collect(node: &Remote, mut closed_max: usize) -> Result<ProposalPage, C
     let mut all = ProposalPage::default();
     let mut cursor = None;
     loop {
-        let filter = ProposalFilter { open: (closed_max == 0).then_some(true), cursor, limit: None };
+        // The node describes each proposal of a page, so a page is no longer than what is left to show.
+        let limit = Some(closed_max).filter(|left| (1..=CLOSED_SHOWN).contains(left));
+        let filter = ProposalFilter { open: (closed_max == 0).then_some(true), cursor, limit };
         let page: ProposalPage = node.call("pervade_getProposals", json!([filter])).await?;
         for proposal in page.proposals {
             if !proposal.stage.is_open() {
