@@ -1,6 +1,6 @@
 //! The files of dead letters. Each holds the lines of JSON of one thing, and is named `OWNER-THING-NUMBER.jsonl`.
 //!
-//! A line is removed by overwriting it with spaces, and a file is deleted only once it is blank.
+//! A line ends in its [checksum](checked_json), which release 0.4.0 ignores and does not write. A line is removed by overwriting it with spaces, and a file is deleted only once it is blank.
 //!
 //! A full store evicts from its largest user, so each owner has an equal share, which its things and fleets divide
 //! equally. Evicting a file takes the letters of all devices in it. A device is therefore stopped before that, once it
@@ -9,6 +9,7 @@ use super::Letter;
 use crate::status::{StatusBoard, count_messages};
 use alloy_primitives::{Address, B256, Bytes};
 use metrics::gauge;
+use pervade_formats::checked_json;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -161,7 +162,7 @@ impl Store {
             let file = last.unwrap_or(FileId { of, number: self.last_number + 1 });
             self.last_number = self.last_number.max(file.number);
             // The line break comes first, because a crash can leave a line without its end.
-            let line = format!("\n{}", serde_json::to_string(&record)?);
+            let line = [b"\n".to_vec(), checked_json::encode(&record)?].concat();
             let summary = self.files.entry(file).or_default();
             let bytes = line.len() as u64;
             let charged_before = summary.charged_bytes();
@@ -177,7 +178,7 @@ impl Store {
             summary.forget_small_devices();
             summary.letters += 1;
             summary.is_private |= matches!(record.content, Content::Encrypted(_));
-            texts.entry(file).or_default().extend(line.as_bytes());
+            texts.entry(file).or_default().extend(line);
         }
         for (file, text) in texts {
             let mut opened = File::options().append(true).create(true).mode(0o600).open(self.path(file))?;
@@ -264,7 +265,7 @@ impl Store {
         opened.sync_data().map(|()| true)
     }
 
-    /// Durably removes the lines whose offsets are selected, and those that a crash has cut short.
+    /// Durably removes the lines whose offsets are selected, and those that are damaged or cut short.
     pub(super) fn remove(&mut self, file: FileId, is_selected: impl Fn(u64) -> bool) -> io::Result<()> {
         if !self.files.contains_key(&file) {
             return Ok(());
@@ -272,6 +273,9 @@ impl Store {
         let opened = File::options().write(true).open(self.path(file))?;
         let mut summary = FileSummary { bytes: opened.metadata()?.len(), ..FileSummary::default() };
         for (span, record) in self.read(file)? {
+            if record.is_none() {
+                tracing::warn!(file = %self.path(file).display(), "dropping a damaged or incomplete dead letter");
+            }
             match record.filter(|_| !is_selected(span.start)) {
                 Some(record) => {
                     summary.letters += 1;
@@ -306,13 +310,20 @@ impl Store {
     }
 }
 
+/// Returns the record of an intact line. The checksum of a line that was marked in place is that of the unmarked one.
+fn parse_line(line: &[u8]) -> Option<Record> {
+    let Some(rest) = line.strip_prefix(MARKED) else { return checked_json::decode(line).ok() };
+    let record: Record = checked_json::decode(&[UNMARKED, rest].concat()).ok()?;
+    Some(Record { possible_duplicate: true, ..record })
+}
+
 fn parse_lines(text: &[u8]) -> Vec<(Range<u64>, Option<Record>)> {
     let mut lines = Vec::new();
     let mut start = 0;
     for line in text.split(|byte| *byte == b'\n') {
         let end = start + line.len() as u64;
         if !line.trim_ascii().is_empty() {
-            lines.push((start..end, serde_json::from_slice(line).ok()));
+            lines.push((start..end, parse_line(line)));
         }
         start = end + 1;
     }

@@ -29,7 +29,7 @@ fn format_is_stable_and_survives_a_torn_line() {
     let line = concat!(
         "\n",
         r#"{"possibleDuplicate":false,"message":{"arrivedAtMs":0,"earliestMs":0,"affordance":"","topic":"","#,
-        r#""variables":[],"isExclusive":false,"isPacked":false,"payload":"0x07"}}"#
+        r#""variables":[],"isExclusive":false,"isPacked":false,"payload":"0x07"},"crc32c":"5352bd45"}"#
     );
     assert_eq!(fs::read_to_string(&path).unwrap(), line);
     fs::write(&path, [line.as_bytes(), &line.as_bytes()[..40]].concat()).unwrap();
@@ -46,6 +46,30 @@ fn format_is_stable_and_survives_a_torn_line() {
     store.remove(file, |_| true).unwrap();
     assert!(!path.exists() && fs::read_to_string(witness).unwrap().trim().is_empty());
     assert!(!store.mark(file, &[1].into()).unwrap());
+}
+
+#[test]
+fn no_flipped_bit_changes_a_letter_and_a_line_of_the_last_release_is_read() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = Store::open(directory.path(), STORED_BYTES_MIN, StatusBoard::default()).unwrap();
+    store.add(vec![record(1, 1, &[7])]).unwrap();
+    let path = fs::read_dir(&directory).unwrap().next().unwrap().unwrap().path();
+    let file = store.files(B256::repeat_byte(1))[0];
+    assert!(store.mark(file, &[1].into()).unwrap());
+    let intact = fs::read(&path).unwrap();
+
+    // The first byte is the line break.
+    for offset in 1..intact.len() {
+        let mut bytes = intact.clone();
+        bytes[offset] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        assert!(store.read(file).unwrap().iter().all(|(_, record)| record.is_none()), "offset {offset}");
+    }
+
+    let text = String::from_utf8(intact).unwrap();
+    let (members, _) = text.split_once(r#","crc32c""#).unwrap();
+    fs::write(&path, format!("{members}}}")).unwrap();
+    assert_eq!(stored(&store, 1), [7]);
 }
 
 #[test]
