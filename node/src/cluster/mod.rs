@@ -41,7 +41,7 @@ pub(crate) use executor::head_of;
 pub(crate) use members::member_peers;
 pub(crate) use peer_check::check_configured_peers;
 pub(crate) use signing::restored_head;
-pub use signing::{RESTORED_FILE, ROTATED_FILE};
+pub use signing::{RESTORED_FILE, ROTATED_FILE, restored_marker};
 pub use start::{Cluster, ClusterSettings};
 pub(crate) use startup_sync::HEAD_AGE_SECONDS_MAX;
 pub use startup_sync::RESTORING_FILE;

@@ -8,11 +8,14 @@
 //! that block, or several restored validators would take each other for a new network and sign its heights again.
 //! Its old machine may also still run, so it counts a peer only after [`EXCLUSIVE_CONNECTION_AGE`] without a disconnect.
 use crate::{NodeError, shutdown::Shutdown};
+use pervade_chainspec::ProtocolVersion;
 use pervade_consensus::{
     ConsensusFiles, DirectoryStore, MissingSignState, PublicKey, RecoveredState, sign_state::SIGN_STATE_FILE,
     signing::consensus_address,
 };
+use pervade_formats::checked_json;
 use pervade_p2p::{NetworkEvent, NetworkEvents, PeerId, limits::EXCLUSIVE_CONNECTION_AGE};
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -45,11 +48,30 @@ pub(super) fn is_missing(directory: &Path) -> bool {
 /// not next to the sign state, because operators remove that directory in order to sign again.
 pub const RESTORED_FILE: &str = "restored";
 
+/// The contents of [`RESTORED_FILE`] that have a checksum.
+#[derive(Serialize, Deserialize)]
+struct RestoredMarker {
+    block: u64,
+}
+
+/// Returns the contents of [`RESTORED_FILE`]. Release 0.4.0 reads only a bare number, so they have a checksum only if
+/// the stores have been migrated for `version`, which that release refuses anyway.
+///
+/// # Errors
+/// Returns an error if the JSON cannot be encoded.
+pub fn restored_marker(block: u64, version: Option<ProtocolVersion>) -> io::Result<Vec<u8>> {
+    match version {
+        Some(_) => checked_json::encode(&RestoredMarker { block }),
+        None => Ok(format!("{block}\n").into_bytes()),
+    }
+}
+
 /// Returns the block number that a restore has recorded in the data directory `directory`, or 0.
 pub(crate) fn restored_head(directory: &Path) -> Result<u64, NodeError> {
     let path = directory.join(RESTORED_FILE);
     let number = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        Ok(text) if text.starts_with('{') => checked_json::decode::<RestoredMarker>(text.as_bytes()).map(|it| it.block),
         text => text.and_then(|text| text.trim().parse::<u64>().map_err(io::Error::other)),
     };
     number.map_err(NodeError::file("read", path))

@@ -16,7 +16,7 @@ use pervade_evm_ext::{
 };
 use pervade_storage::{ExecutedBlock, StagedBlocks};
 use serde::{Deserialize, Serialize};
-use std::{fs, io, sync::Arc, time::Duration};
+use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 /// The file on which the operators agree. The hash of its last block commits to both blocks and to the validators.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,7 +142,8 @@ impl Plan {
         let created = fs::create_dir_all(&directory).and_then(|()| pervade_host::fs::sync_parent(&directory));
         created.map_err(NodeError::file("create", &directory))?;
         let json = serde_json::to_vec(self).map_err(|error| rejected(error.to_string()))?;
-        write_atomically(&directory.join(format!("{}.json", recovery.number)), &json)
+        // The hash serves as the checksum. It is in the name, because release 0.4.0 refuses another member in the file.
+        write_atomically(&directory.join(format!("{}-{}.json", agreed.number, agreed.hash)), &json)
     }
 
     /// Checks that the plan drops no block or lock of this node, which may have run again since its report.
@@ -215,11 +216,26 @@ pub(crate) fn with_accepted(mut spec: ChainSpec, datadir: &DataDir) -> Result<Ch
     for entry in entries {
         let path = entry.map_err(NodeError::file("read", &directory))?.path();
         if path.extension().is_some_and(|extension| extension == "json") {
-            let recovery = read::<Plan>(&path)?.recovery(&spec)?;
+            let recovery = read_accepted(&path, &spec)?;
             spec = spec.with_recovery(recovery).map_err(rejected)?;
         }
     }
     Ok(spec)
+}
+
+/// Reads an accepted plan, and compares it with the hash in its name, which release 0.4.0 has not put there.
+fn read_accepted(path: &Path, spec: &ChainSpec) -> Result<Recovery, NodeError> {
+    let unusable = |reason: String| {
+        rejected(format!("{} is unusable ({reason}); take the file from a backup or another node", path.display()))
+    };
+    let plan: Plan = read(path)?;
+    let recovery = plan.recovery(spec).map_err(|error| unusable(error.to_string()))?;
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    let agreed = name.split_once('-').and_then(|(_, hash)| hash.parse::<B256>().ok());
+    if agreed.is_some_and(|hash| hash != recovery.blocks[1].hash) {
+        return Err(unusable("its last block is not the accepted one".to_owned()));
+    }
+    Ok(recovery)
 }
 
 /// Checks that no report has a block that `ledger` lacks, and returns the lock of the latest round after its head.

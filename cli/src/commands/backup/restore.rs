@@ -12,7 +12,7 @@ use clap::Args;
 use pervade_consensus::sign_state::SIGN_STATE_FILE;
 use pervade_formats::FORMAT_FILE;
 use pervade_node::{
-    cluster::{RESTORED_FILE, RESTORING_FILE},
+    cluster::{RESTORED_FILE, RESTORING_FILE, restored_marker},
     datadir::DataDir,
 };
 use std::{
@@ -80,10 +80,11 @@ pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
     // The markers precede the keys. Even a backup of an empty chain does not show that the key has not signed since.
     node.create_dir(&node.dir)?;
     node.create_dir(datadir.root())?;
-    let head = format!("{}\n", manifest.head.max(1));
-    for (name, text) in [(RESTORED_FILE, head.as_str()), (RESTORING_FILE, "")] {
+    let head = restored_marker(manifest.head.max(1), saved_data.version_of_formats())
+        .map_err(CliError::file("write", datadir.root()))?;
+    for (name, bytes) in [(RESTORED_FILE, head), (RESTORING_FILE, Vec::new())] {
         let marker = datadir.root().join(name);
-        pervade_host::fs::replace(&marker, text.as_bytes()).map_err(CliError::file("write", &marker))?;
+        pervade_host::fs::replace(&marker, &bytes).map_err(CliError::file("write", &marker))?;
         node.hand_over(&marker)?;
     }
 
