@@ -66,7 +66,7 @@ pub fn walk(
     let started = Instant::now();
     let mut newest = start.block;
     let mut is_first = true;
-    let mut searched = 0;
+    let mut searched = 0_usize;
     while searched < BLOCKS_MAX {
         let blocks_max = searched.max(FIRST_BLOCKS).min(BLOCKS_MAX - searched);
         searched += blocks_max;
