@@ -5,6 +5,7 @@ use crate::{
     process::text,
     recovery::found,
 };
+use pervade_chainspec::{ProtocolVersion, agreements_code, params::AGREEMENTS_ADDRESS};
 use pervade_node::{dev::mnemonic_accounts, keys::write_keystore};
 use pervade_records::{DATABASE_FILE, PACK_FILE, Records};
 use pervade_semantics::write_rfc3339;
@@ -38,7 +39,8 @@ const QUESTIONS: [&str; 5] = [
 /// The file without a checksum. The hash of the genesis block does not cover all of its bytes, so it is only cut.
 const UNCHECKED: &str = "genesis.json";
 const RECORDS: &str = "agreements/records.redb";
-const LISTS: &str = "agreements/lists.json";
+/// The files in which the check must find any damage.
+const ALWAYS_FOUND: [&str; 3] = ["agreements/lists.json", "lists.json", "sinks/positions.json"];
 const VALIDATOR: &str = "--config node.toml --metrics 127.0.0.1:0 --rpc.auth=false --port 0";
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);
 
@@ -52,6 +54,11 @@ fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
 
 fn printed(output: &Output) -> String {
     text(&output.stdout) + &text(&output.stderr)
+}
+
+/// Returns the word after a label in a command's output.
+fn field<'a>(output: &'a str, label: &str) -> &'a str {
+    output.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()).unwrap()
 }
 
 /// Returns the files below `directory` that have any contents, by their paths within it.
@@ -141,10 +148,27 @@ struct Site {
 }
 
 impl Site {
-    /// Settles one public and one confidential agreement, and keeps a copy of the data in `intact`.
-    async fn new() -> Self {
+    fn empty() -> Self {
         let [port, webhook_port] = free_ports();
-        let site = Self { dir: tempfile::tempdir().unwrap(), port, webhook_port };
+        Self { dir: tempfile::tempdir().unwrap(), port, webhook_port }
+    }
+
+    /// Returns a site whose chain will have protocol version 3, and so the stores of release 0.4.0.
+    fn of_version_3() -> Self {
+        let site = Self::empty();
+        stop(site.start().unwrap());
+        let file = site.path("data/genesis.json");
+        let mut genesis: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        genesis["config"]["pervade"]["protocolVersion"] = json!(3);
+        genesis["alloc"][format!("{AGREEMENTS_ADDRESS:#x}")]["code"] = json!(agreements_code(ProtocolVersion::V3));
+        site.remove("data");
+        fs::create_dir(site.path("data")).unwrap();
+        fs::write(file, genesis.to_string()).unwrap();
+        site
+    }
+
+    /// Settles one public and one confidential agreement, adds dead letters, and keeps a copy of the data in `intact`.
+    async fn filled(self) -> Self {
         let start = UNIX_EPOCH.elapsed().unwrap().as_secs() - 30 * 3_600;
         let counter = json!({"maxPerHour": "2", "maxStepSeconds": "90m"});
         let mut offer = json!({
@@ -152,44 +176,58 @@ impl Site {
             "parameters": {"registers": [{"label": "Energy", "counter": counter, "prices": [{"value": "0.50"}]}]},
         });
         for (role, key) in ["supplier", "customer", "arbiter"].into_iter().zip(mnemonic_accounts(3).unwrap()) {
-            write_keystore(&site.path(role), &key, "").unwrap();
+            write_keystore(&self.path(role), &key, "").unwrap();
             offer[role] = json!(key.address());
         }
-        fs::write(site.path("mapping.json"), MAPPING).unwrap();
+        fs::write(self.path("mapping.json"), MAPPING).unwrap();
 
-        let node = site.start().unwrap();
+        let node = self.start().unwrap();
         for (name, id) in [("public", 1), ("private", 2)] {
             // The meters start at different values, so that the records of their bills differ.
             let rows = Vec::from_iter((0..29).map(|hour| [start + hour * 3_600, 5_000 * id + 1_000 * hour]));
             let added =
-                site.succeed(&format!("thing add urn:example:{name} --{name} --webhook --mapping mapping.json"));
-            let field = |label| added.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next());
-            let post = reqwest::Client::new().post(field("webhook").unwrap()).bearer_auth(field("secret").unwrap());
-            post.body(json!({"rows": rows}).to_string()).send().await.unwrap().error_for_status().unwrap();
+                self.succeed(&format!("thing add urn:example:{name} --{name} --webhook --mapping mapping.json"));
+            fs::write(self.path(format!("{name}.txt")), added).unwrap();
+            self.post(name, json!({"rows": rows}).to_string()).await;
             let latest = format!("thing latest urn:example:{name}");
-            wait_until("the readings arrive", || printed(&site.run(&latest)).contains("W.h"));
+            wait_until("the readings arrive", || printed(&self.run(&latest)).contains("W.h"));
 
             offer["sources"] = json!([{"device": format!("urn:example:{name}"), "property": "ActiveEnergy"}]);
-            fs::write(site.path("offer.json"), offer.to_string()).unwrap();
-            site.succeed(&format!("agreement offer offer.json {RISKS} --key supplier"));
-            site.succeed(&format!("agreement accept {id} {RISKS} --key customer"));
-            site.succeed(&format!("agreement accept {id} --yes --key arbiter"));
+            fs::write(self.path("offer.json"), offer.to_string()).unwrap();
+            self.succeed(&format!("agreement offer offer.json {RISKS} --key supplier"));
+            self.succeed(&format!("agreement accept {id} {RISKS} --key customer"));
+            self.succeed(&format!("agreement accept {id} --yes --key arbiter"));
             // The meter counts 1 kWh an hour.
-            assert!(site.succeed(&format!("agreement bill {id} --wait")).contains("12.00 EUR"));
+            assert!(self.succeed(&format!("agreement bill {id} --wait")).contains("12.00 EUR"));
         }
-        report_position(port);
+        for number in 1..=2 {
+            self.post("public", format!("message {number} is no JSON")).await;
+        }
+        wait_until("the gateway keeps both messages", || {
+            let files = fs::read_dir(self.path("data/gateway/dead-letters")).into_iter().flatten();
+            let letters = String::from_iter(files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()));
+            letters.matches("payload").count() >= 2
+        });
+        report_position(self.port);
         wait_until("the agent has finished", || {
-            let bookmark = text(&site.records().get("bookmark.json").unwrap().unwrap_or_default());
+            let bookmark = text(&self.records().get("bookmark.json").unwrap().unwrap_or_default());
             bookmark.contains(r#""lastId":2"#) && bookmark.contains(r#""unfinished":[]"#)
         });
         stop(node);
 
-        site.copy("data", "intact");
-        site
+        self.copy("data", "intact");
+        self
     }
 
     fn path(&self, name: impl AsRef<Path>) -> PathBuf {
         self.dir.path().join(name)
+    }
+
+    /// Posts a message to the webhook of the thing `public` or `private`.
+    async fn post(&self, name: &str, message: String) {
+        let added = fs::read_to_string(self.path(format!("{name}.txt"))).unwrap();
+        let post = reqwest::Client::new().post(field(&added, "webhook")).bearer_auth(field(&added, "secret"));
+        post.body(message).send().await.unwrap().error_for_status().unwrap();
     }
 
     fn records(&self) -> Records {
@@ -240,14 +278,14 @@ impl Site {
 
     /// Starts the node, or returns the log with which it has refused.
     fn start(&self) -> Result<Process, String> {
-        self.start_with("")
+        self.start_with("--dev.period 0")
     }
 
     fn start_with(&self, more_flags: &str) -> Result<Process, String> {
         // An unoptimized node on a busy machine computes reviews and bills slowly.
-        let flags = "--dev --dev.period 0 --datadir data --ws=false --rpc.evmtimeout 120s";
+        let flags = "--dev --datadir data --ws=false --rpc.evmtimeout 120s";
         let line = format!("node {flags} --http.port {} --gateway.webhooks 127.0.0.1:{}", self.port, self.webhook_port);
-        let line = line + more_flags;
+        let line = format!("{line} {more_flags}");
         self.remove("log");
         let mut node = Process::logged(&mut pervade(self.dir.path(), &line), self.path("log")).unwrap();
         wait_until("the node starts or exits", || node.log().contains("node started") || node.check().is_err());
@@ -296,17 +334,38 @@ enum Remedy {
 }
 
 impl Remedy {
+    /// Returns the remedy for each kind of file. A new kind needs a checksum, a remedy in the guide, and a test here.
     fn of(file: &str) -> Self {
         match file.split('/').collect::<Vec<_>>()[..] {
-            ["agreements", "FORMAT"] => Self::Delete,
+            ["agreements", "FORMAT"] | ["restored"] => Self::Delete,
             ["agreements", DATABASE_FILE] => Self::RepairAgreements,
-            ["genesis.json"] | ["agreements", _, _] => Self::RestoreFile,
-            ["agreements", "lists.json"] | ["rules"] => Self::Start,
-            ["db" | "private", ..] => Self::RestoreStore,
-            ["gateway" | "txpool", ..] => Self::MoveStoreAway,
-            _ => panic!("the guide has no remedy for {file}"),
+            ["genesis.json"] | ["recoveries", _] | ["agreements", PACK_FILE] => Self::RestoreFile,
+            ["agreements", "leases", _] | ["agreements", _, "items" | "logs"] => Self::RestoreFile,
+            ["agreements", _, name] if name.ends_with(".bills") || name.ends_with(".inputs") => Self::RestoreFile,
+            ["agreements", "lists.json" | "bookmark.json" | "invoice-blocks"] => Self::Start,
+            ["rules" | "lists.json" | "peers"] | ["sinks", "positions.json"] => Self::Start,
+            // RocksDB chooses the files of its own directory.
+            ["db", "head" | "rules"] | ["db", "db", _] => Self::RestoreStore,
+            ["private", "FORMAT"] | ["private", "definitions" | "keys", _] => Self::RestoreStore,
+            ["private", "streams", _, "devices" | "tombstones" | "answers"] => Self::RestoreStore,
+            ["private", "streams", _, "staged", _] => Self::RestoreStore,
+            ["private", "streams", _, name] if name.ends_with(".segment") => Self::RestoreStore,
+            ["gateway", "FORMAT" | "journal.redb" | "journal.log" | "journal.end" | "keys" | "reserve"]
+            | ["gateway", "dead-letters", _]
+            | ["txpool", "transactions.journal"]
+            | ["consensus", "signed" | "log"] => Self::MoveStoreAway,
+            _ => panic!("the test does not know the kind of {file}"),
         }
     }
+}
+
+/// Returns the files of a data directory, and fails if one is of an unknown kind.
+fn known_files(directory: &Path) -> Vec<String> {
+    let files = Vec::from_iter(files_in(directory).iter().map(|file| file.to_str().unwrap().to_owned()));
+    for file in &files {
+        Remedy::of(file);
+    }
+    files
 }
 
 /// Returns whether a message names a file, or the store that must be replaced with it.
@@ -332,7 +391,7 @@ fn damage_and_repair(site: &Site, file: &str, expected: &[String], random: &mut 
 
     let findings = site.findings();
     assert!(findings.as_ref().is_none_or(|findings| names(findings, file)), "{findings:?}");
-    let must_find = file == LISTS || (is_cut && file.starts_with("agreements/"));
+    let must_find = ALWAYS_FOUND.contains(&file) || (is_cut && file.starts_with("agreements/"));
     assert!(findings.is_some() || !must_find, "the check has missed it");
     let mut is_noticed = findings.is_some();
     match site.start() {
@@ -409,7 +468,7 @@ fn damage_sink(site: &Site, random: &mut StdRng) {
     let (port, ids) = start_webhook();
     let settings = format!("[[sink]]\nname = 'hook'\nurl = 'http://127.0.0.1:{port}/'\nsecret = 'hook.secret'\n");
     fs::write(site.path("sinks.toml"), settings).unwrap();
-    let start = || site.start_with(" --sinks sinks.toml").unwrap();
+    let start = || site.start_with("--dev.period 0 --sinks sinks.toml").unwrap();
     // Only a report of the running sink can be past a new block.
     let deliver_all = || {
         call(site.port, "evm_mine", &json!([]));
@@ -444,9 +503,47 @@ fn damage_sink(site: &Site, random: &mut StdRng) {
     assert_eq!(site.findings(), None);
 }
 
-/// Returns the site, and its answers before any damage.
-async fn intact_site() -> (Site, [String; QUESTIONS.len()]) {
-    let site = Site::new().await;
+/// Damages a private batch that a killed node has stored, but whose commitment is in no block yet.
+async fn damage_staged_batch(site: &Site, random: &mut StdRng) {
+    let staged = || files_in(&site.path("data/private")).into_iter().find(|file| file.iter().any(|it| it == "staged"));
+    let started = Instant::now();
+    let file = loop {
+        assert!(started.elapsed() < WAIT_TIME_MAX, "the block has always come before the kill");
+        site.copy("intact", "data");
+        let mut node = site.start_with("--dev.period 2").unwrap();
+        let stream = fs::read_dir(site.path("data/private/streams")).unwrap().next().unwrap().unwrap().path();
+        site.post("private", json!({"rows": [[UNIX_EPOCH.elapsed().unwrap().as_secs(), 39_000]]}).to_string()).await;
+        let posted = Instant::now();
+        wait_until("the batch is staged, or was missed", || {
+            let mut files = fs::read_dir(stream.join("staged")).into_iter().flatten().flatten();
+            files.any(|file| file.path().extension().is_none()) || posted.elapsed() > WAIT_TIME_MAX / 8
+        });
+        node.kill().unwrap();
+        if let Some(file) = staged() {
+            break format!("private/{}", file.display());
+        }
+    };
+    assert_eq!(Remedy::of(&file), Remedy::RestoreStore);
+    site.copy("data/private", "saved");
+    let latest = || printed(&site.run("thing latest urn:example:private"));
+
+    damage(&site.path("data").join(&file), random);
+    assert!(site.findings().unwrap().contains(&file));
+    let node = site.start().unwrap();
+    wait_until("the node names the batch", || node.log().contains(&file));
+    wait_until("the answer says what it lacks", || names(&latest(), &file));
+    stop(node);
+
+    site.copy("saved", "data/private");
+    let node = site.start().unwrap();
+    wait_until("the reading arrives", || latest().contains("39000 W.h"));
+    stop(node);
+    assert_eq!(site.findings(), None);
+}
+
+/// Fills a site, and returns it with its answers before any damage.
+async fn intact_site(site: Site) -> (Site, [String; QUESTIONS.len()]) {
+    let site = site.filled().await;
     assert_eq!(site.findings(), None);
     let node = site.start().unwrap();
     let expected = site.answers();
@@ -456,8 +553,8 @@ async fn intact_site() -> (Site, [String; QUESTIONS.len()]) {
 }
 
 fn damage_each(site: &Site, expected: &[String], random: &mut StdRng, is_chosen: impl Fn(&str) -> bool) {
-    let files = files_in(&site.path("intact"));
-    let chosen = Vec::from_iter(files.iter().map(|file| file.to_str().unwrap()).filter(|file| is_chosen(file)));
+    let files = known_files(&site.path("intact"));
+    let chosen = Vec::from_iter(files.iter().map(String::as_str).filter(|file| is_chosen(file)));
     assert!(!chosen.is_empty(), "{files:?}");
     for file in chosen {
         damage_and_repair(site, file, expected, random);
@@ -467,7 +564,7 @@ fn damage_each(site: &Site, expected: &[String], random: &mut StdRng, is_chosen:
 #[tokio::test]
 async fn long_no_answer_hides_a_damaged_file_of_agreements_or_sinks() {
     let random = &mut seeded();
-    let (site, expected) = intact_site().await;
+    let (site, expected) = intact_site(Site::empty()).await;
     let is_row = |name: &str| site.records().get(name).unwrap().is_some();
     assert!(is_row("lists.json") && is_row("sink-positions.json"));
     assert!(!site.path("data/lists.json").exists() && !site.path("data/sinks/positions.json").exists());
@@ -480,10 +577,11 @@ async fn long_no_answer_hides_a_damaged_file_of_agreements_or_sinks() {
 #[tokio::test]
 async fn slow_no_answer_hides_any_damaged_file() {
     let random = &mut seeded();
-    let (site, expected) = intact_site().await;
+    let (site, expected) = intact_site(Site::empty()).await;
     damage_records(&site, &expected);
     damage_each(&site, &expected, random, |_| true);
     damage_sink(&site, random);
+    damage_staged_batch(&site, random).await;
 
     // Large records are files, as all were in release 0.4.0.
     site.copy("intact", "data");
@@ -499,13 +597,47 @@ async fn slow_no_answer_hides_any_damaged_file() {
     damage_each(&site, &expected, random, |file| names.iter().any(|name| file == format!("agreements/{name}")));
 }
 
-/// Damages the files that a development node lacks. The validator has no peer, so it must decide every block itself.
+#[tokio::test]
+async fn slow_no_answer_hides_a_damaged_file_of_protocol_version_3() {
+    let random = &mut seeded();
+    let (site, expected) = intact_site(Site::of_version_3()).await;
+    for file in ["lists.json", "sinks/positions.json", "agreements/bookmark.json", "agreements/invoice-blocks"] {
+        assert!(site.path("intact").join(file).exists(), "{file}");
+    }
+    // The other stores have the same files in both versions.
+    damage_each(&site, &expected, random, |file| file.starts_with("agreements/") || ALWAYS_FOUND.contains(&file));
+}
+
+/// Founds a network of two members, and recovers it from the loss of `b`. The node of `a` then knows a peer and a plan.
+fn recover_from_lost_peer(site: &Site) {
+    found(site.dir.path(), ["a", "b"]);
+    let nodes = ["a", "b"].map(|name| {
+        let line = "node --config node.toml --metrics 127.0.0.1:0 --http.port 0 --ws=false --syncmode full";
+        Process::logged(&mut pervade(&site.path(name), line), site.path(format!("{name}.log"))).unwrap()
+    });
+    wait_until("the validators decide a block", || nodes[0].log().contains("new head"));
+    nodes.into_iter().rev().for_each(stop);
+
+    site.succeed("recovery report report.json --datadir a/data");
+    let planned = site.succeed("recovery plan report.json --out plan.json --datadir a/data");
+    site.succeed(&format!("recovery accept plan.json --checkpoint {} --datadir a/data", field(&planned, "checkpoint")));
+}
+
+/// Replaces a digit, `distance` bytes after the last `label` in a file, with another one. The file still parses then.
+fn change_digit(file: &Path, label: &str, distance: usize) {
+    let mut bytes = fs::read(file).unwrap();
+    let offset = text(&bytes).rfind(label).unwrap() + label.len() + distance;
+    bytes[offset] = if bytes[offset] == b'1' { b'2' } else { b'1' };
+    fs::write(file, bytes).unwrap();
+}
+
+/// Damages the files that a development node lacks. The validator has lost its peer, so it decides every block itself.
 #[test]
 fn slow_a_validator_survives_or_names_each_damaged_file() {
     let random = &mut seeded();
-    let [port, webhook_port] = free_ports();
-    let site = Site { dir: tempfile::tempdir().unwrap(), port, webhook_port };
-    found(site.dir.path(), ["a"]);
+    let site = Site::empty();
+    let port = site.port;
+    recover_from_lost_peer(&site);
     let dir = &site.path("a");
     let block = || call(port, "eth_getBlockByNumber", &json!(["0x1", false]))["hash"].clone();
     // Returns the hash of the first block once the validator has decided another, or the log with which it has refused.
@@ -530,7 +662,9 @@ fn slow_a_validator_survives_or_names_each_damaged_file() {
     let expected = run("").unwrap();
     site.copy("a", "intact");
 
-    for file in ["nodekey", "data/consensus/signed", "data/consensus/log"] {
+    let plan = known_files(&dir.join("data")).into_iter().find(|file| file.starts_with("recoveries/")).unwrap();
+    let plan_path = format!("data/{plan}");
+    for file in ["nodekey", "data/peers", "data/consensus/signed", "data/consensus/log", plan_path.as_str()] {
         site.copy("intact", "a");
         damage(&dir.join(file), random);
         let name = file.trim_start_matches("data/");
@@ -558,11 +692,27 @@ fn slow_a_validator_survives_or_names_each_damaged_file() {
         assert_eq!(run(flags).unwrap(), expected);
         assert_eq!(findings(), None);
     }
+
+    // The proposer of the last block follows two prefixes of 6 digits, two hashes of 66 digits, and its own prefix.
+    site.copy("intact", "a");
+    change_digit(&dir.join(&plan_path), r#"","0x"#, 2 * 6 + 2 * 66 + 2);
+    assert!(findings().unwrap().contains(&plan) && run("").unwrap_err().contains(&plan));
+
+    site.copy("intact", "a");
+    site.succeed("backup backup --dir a");
+    site.remove("a/data/private");
+    site.succeed("restore backup --dir a --yes");
+    assert!(known_files(&dir.join("data")).iter().any(|file| file == "restored"));
+    change_digit(&dir.join("data/restored"), r#""block":"#, 0);
+    assert!(findings().unwrap().contains("data/restored") && run("").unwrap_err().contains("data/restored"));
+    site.remove("a/data/restored");
+    assert_eq!(run("").unwrap(), expected);
+    assert_eq!(findings(), None);
 }
 
 #[tokio::test]
 async fn long_erased_reading_leaves_the_database_of_agreements_and_no_amount_changes() {
-    let site = Site::new().await;
+    let site = Site::empty().filled().await;
     let [_, bills] = site.private_records();
     let whole = site.records().get(&bills).unwrap().unwrap();
     assert!(text(&whole).contains(r#""carry":"0x0"#) && !site.places_of(&whole).is_empty());
