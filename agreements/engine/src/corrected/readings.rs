@@ -11,7 +11,7 @@ use pervade_history::{
     corrections::visit_new_values,
     observations::{BlockBound, HistoryQuery},
 };
-use pervade_readings::series::{Message, Provenance, Sample, value_of};
+use pervade_readings::series::{Message, Provenance, Sample, Samples, value_of};
 use pervade_rpc_types::sentence;
 use pervade_semantics::{TimeSource, ValueKind};
 use pervade_storage::ObservationRecord;
@@ -121,7 +121,7 @@ fn replace_samples<'a>(
     for message in messages.iter() {
         let own = message.samples.iter().map(|sample| sample.time_ms).chain([message.time_ms]);
         for time_ms in own.filter(|time_ms| times.contains(time_ms)) {
-            originals.entry(time_ms).or_insert_with(|| Message { samples: Vec::new(), ..message.clone() });
+            originals.entry(time_ms).or_insert_with(|| Message { samples: Samples::new(), ..message.clone() });
         }
     }
     remove_samples(messages, |time_ms| times.contains(&time_ms));
@@ -137,7 +137,7 @@ fn replace_samples<'a>(
         let original = original.unwrap_or(Message { provenance: unsigned, time_ms, ..Message::default() });
         messages.extend(named.iter().map(|mapping| Message {
             provenance: Provenance { mapping: *mapping, ..original.provenance },
-            samples: vec![Sample { time_ms, time_source, value }],
+            samples: [Sample { time_ms, time_source, value }].into(),
             ..original
         }));
     }

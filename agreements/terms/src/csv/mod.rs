@@ -111,7 +111,7 @@ impl Table {
                          places of the device's model"
                     )));
                 }
-                let samples = vec![Sample { time_ms, time_source: TimeSource::Payload, value }];
+                let samples = [Sample { time_ms, time_source: TimeSource::Payload, value }].into();
                 sources[source].messages.push(Message { time_ms, samples, ..Message::default() });
             }
         }

@@ -17,7 +17,7 @@ pub const WINTER: u64 = 1_792_890_000;
 
 pub fn message(sequence: u64, time: u64, value: i128) -> Message {
     let time_ms = time * 1_000;
-    let samples = vec![Sample { time_ms, time_source: TimeSource::Payload, value: Some(value) }];
+    let samples = [Sample { time_ms, time_source: TimeSource::Payload, value: Some(value) }].into();
     Message { sequence: Some(sequence), time_ms, samples, ..Message::default() }
 }
 

@@ -18,7 +18,7 @@ use pervade_contracts::{
 };
 use pervade_readings::{
     Readings,
-    series::{Message, Provenance, Sample, SourceFilter, key_id},
+    series::{Message, Provenance, Sample, Samples, SourceFilter, key_id},
 };
 use pervade_rules::Rules;
 use std::{
@@ -31,7 +31,7 @@ use std::{
     },
 };
 
-/// The most values that one pass keeps, at about 170 bytes each. A message without a value counts as one.
+/// The most values that one pass keeps, at about 200 bytes each. A message without a value counts as one.
 ///
 /// An item that has more on its own is billed as a failure, so all nodes must have the same limit.
 pub const PASS_VALUES_MAX: usize = 1 << 20;
@@ -305,7 +305,7 @@ impl DeviceMessages {
         let is_authentic = suffices(None) || (!uses_arrival && suffices(provenance.key));
 
         let mut is_dropped = false;
-        let mut keep = |kept: &mut Vec<Message>, originals: &mut Originals, samples: Vec<Sample>| {
+        let mut keep = |kept: &mut Vec<Message>, originals: &mut Originals, samples: Samples| {
             let is_needed = match samples.as_slice() {
                 [] => fills_number,
                 samples => samples.iter().any(|it| self.span_ms.contains(&it.time_ms)),
@@ -342,10 +342,9 @@ impl DeviceMessages {
 }
 
 /// Returns the samples of one channel, without spare capacity.
-fn samples_of(channel: &Channel, values: &[(Channel, Sample)]) -> Vec<Sample> {
-    let own = || values.iter().filter(|(own, _)| channel.takes(own)).map(|(_, sample)| *sample);
-    let mut samples = Vec::with_capacity(own().count());
-    samples.extend(own());
+fn samples_of(channel: &Channel, values: &[(Channel, Sample)]) -> Samples {
+    let mut samples: Samples = values.iter().filter(|(own, _)| channel.takes(own)).map(|(_, sample)| *sample).collect();
+    samples.shrink_to_fit();
     samples
 }
 
@@ -354,10 +353,10 @@ fn grouped(
     channels: &BTreeMap<Channel, Vec<Message>>,
     values: &[(Channel, Sample)],
     has_all: bool,
-) -> BTreeMap<Channel, Vec<Sample>> {
-    let mut found = BTreeMap::<Channel, Vec<Sample>>::new();
+) -> BTreeMap<Channel, Samples> {
+    let mut found = BTreeMap::<Channel, Samples>::new();
     if has_all {
-        found.extend(channels.keys().map(|channel| (*channel, Vec::new())));
+        found.extend(channels.keys().map(|channel| (*channel, Samples::new())));
     }
     for (own, sample) in values {
         let any = (!own.subject.is_zero()).then_some(Channel { subject: B256::ZERO, ..*own });
@@ -365,7 +364,7 @@ fn grouped(
             found.entry(*channel).or_default().push(*sample);
         }
     }
-    found.values_mut().for_each(Vec::shrink_to_fit);
+    found.values_mut().for_each(Samples::shrink_to_fit);
     found
 }
 

@@ -51,7 +51,7 @@ fn each_limit_of_a_call_is_that_of_the_rules() {
 fn a_series_has_the_neighbors_of_the_rules() {
     let message = |second: u64| {
         let sample = Sample { time_ms: second * 1_000, time_source: TimeSource::Payload, value: Some(0) };
-        Message { time_ms: sample.time_ms, samples: vec![sample], ..Message::default() }
+        Message { time_ms: sample.time_ms, samples: [sample].into(), ..Message::default() }
     };
     let source = [Segment { messages: (1..30).map(message).collect(), ..Segment::default() }];
     let count = |rules| series::build(&source, Window { start: 10, end: 20, margin: 9 }, rules).readings.len();

@@ -10,7 +10,7 @@ mod reading;
 #[cfg(test)]
 mod tests;
 
-pub use reading::{Reading, Sample, position, text, value_of};
+pub use reading::{Reading, Sample, Samples, position, text, value_of};
 
 use alloy_primitives::B256;
 use pervade_attestation::PublicKey;
@@ -78,7 +78,7 @@ pub struct Message {
     /// Whether the time of arrival has replaced the signed time.
     pub uses_arrival: bool,
     /// The values of the source's property. A message without any still shows that its number is not missing.
-    pub samples: Vec<Sample>,
+    pub samples: Samples,
 }
 
 /// The values of a counter when its meter was replaced.

@@ -1,6 +1,7 @@
 //! The encoding of readings, which `contracts/terms/Readings.sol` decodes.
 use alloy_primitives::{I256, U256, keccak256};
 use pervade_semantics::{Observation, TimeSource, ValueKind};
+use smallvec::SmallVec;
 
 /// One reading, as terms see it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +76,9 @@ pub struct Sample {
     /// The result of [`value_of`].
     pub value: Option<i128>,
 }
+
+/// The samples of one message. Nearly all messages have one, which needs no allocation.
+pub type Samples = SmallVec<[Sample; 1]>;
 
 impl From<&Observation> for Sample {
     fn from(it: &Observation) -> Self {

@@ -10,7 +10,7 @@ const WINDOW: Window = Window { start: 100, end: 200, margin: 50 };
 
 fn message(sequence: u64, time: u64, value: i128) -> Message {
     let time_ms = time * 1_000;
-    let samples = vec![Sample { time_ms, time_source: TimeSource::Message, value: Some(value) }];
+    let samples = [Sample { time_ms, time_source: TimeSource::Message, value: Some(value) }].into();
     Message { provenance: SIGNED, sequence: Some(sequence), time_ms, uses_arrival: false, samples }
 }
 
@@ -59,7 +59,7 @@ fn numbers_from_before_a_restart_fill_no_gap_after_it() {
 fn a_message_about_something_else_is_no_gap_unless_another_key_signed_it() {
     let other = |sequence, time, key| Message {
         provenance: Provenance { mapping: B256::ZERO, key, ..SIGNED },
-        samples: Vec::new(),
+        samples: Samples::new(),
         ..message(sequence, time, 0)
     };
     for (key, flags) in [(SIGNED.key, 0), (Some(B256::ZERO), GAP)] {
@@ -100,7 +100,7 @@ fn replays_count_once_and_conflicts_are_marked_in_any_order() {
 fn unsigned_responses_and_prices_that_are_published_later_count_at_their_own_times() {
     let response = Message { sequence: None, ..message(0, 110, 1) };
     let price = |time_ms| Sample { time_ms, time_source: TimeSource::Payload, value: Some(7) };
-    let prices = Message { time_ms: 900_000, samples: vec![price(150_000), price(251_000)], ..response.clone() };
+    let prices = Message { time_ms: 900_000, samples: vec![price(150_000), price(251_000)].into(), ..response.clone() };
     let source = Segment { required: Provenance { key: None, trust: 1, ..SIGNED }, ..device([prices, response]) };
     assert_eq!(rows(&[source]), [(110, 1, Reading::GATEWAY_TIME), (150, 7, 0)]);
 }
