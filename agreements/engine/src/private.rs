@@ -9,7 +9,7 @@ use alloy_primitives::B256;
 use parking_lot::Mutex;
 use pervade_billing::{
     basis::is_omitted,
-    sources::{Budget, Decoded, DeviceEdge, DeviceMessages, Devices, Neighbors, span_of},
+    sources::{Budget, Decoded, DeviceEdge, DeviceMessages, Devices, Neighbors, PASS_VALUES_MAX, span_of},
 };
 use pervade_contracts::private::{BatchHeader, Edge, Period, PrivateStream};
 use pervade_history::{HistoryError, private::latest_state};
@@ -380,6 +380,13 @@ impl<'a> StreamScan<'a> {
         let batches = self.batches.start..=self.batches.end - 1;
         let Some(scan) = self.store.scan(self.stream, &tags, &batches, times_ms)? else { return Ok(()) };
 
+        // The devices of a fleet usually report together, so each has a message in each batch.
+        let channels: usize = devices.iter().map(|it| it.messages.channels.len()).sum();
+        let expected = scan.batch_count().min(PASS_VALUES_MAX.saturating_sub(budget.values()) / channels.max(1));
+        for device in &mut devices {
+            device.messages.reserve(expected);
+        }
+
         let size = share_size(tags.len());
         let mut shares = Vec::new();
         for (tags, devices) in tags.chunks(size).zip(devices.chunks_mut(size)) {
@@ -392,6 +399,11 @@ impl<'a> StreamScan<'a> {
             loaded.retain(|batch| self.counts(batch.number()));
             loaded.sort_unstable_by_key(LoadedBatch::number);
             in_parallel(shares.len(), |index| self.decode(&mut shares[index].lock(), &loaded, budget))?;
+        }
+
+        drop(shares);
+        for device in devices {
+            device.messages.trim();
         }
         Ok(())
     }

@@ -93,6 +93,11 @@ impl Scan {
         Ok(Self { stream, times_ms, numbers, batches: Vec::from_iter(segments_by_batch), next: AtomicUsize::new(0) })
     }
 
+    /// Returns the number of batches that have any of the devices.
+    pub const fn batch_count(&self) -> usize {
+        self.batches.len()
+    }
+
     /// Returns whether all batches have been loaded.
     pub fn is_finished(&self) -> bool {
         self.next.load(Ordering::Relaxed) >= self.batches.len()

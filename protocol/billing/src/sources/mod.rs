@@ -239,6 +239,16 @@ impl DeviceMessages {
             || self.far_ends.iter().any(|end| end.neighbor.is_some_and(|second| seconds.contains(&second)))
     }
 
+    /// Makes room for some more messages in each channel. Growing step by step would touch twice the memory.
+    pub fn reserve(&mut self, messages: usize) {
+        self.channels.values_mut().for_each(|kept| kept.reserve_exact(messages));
+    }
+
+    /// Gives back the room of each channel that is less than half full.
+    pub fn trim(&mut self) {
+        self.channels.values_mut().filter(|kept| kept.len() < kept.capacity() / 2).for_each(Vec::shrink_to_fit);
+    }
+
     /// Finds the mappings of the collected messages that count as one that a source names. `continues` is
     /// `Mapping::continues` for two IDs.
     ///
