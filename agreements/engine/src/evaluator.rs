@@ -26,6 +26,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of private items in the first pass. A month of quarter hours with two counters fits.
 const FIRST_PASS_ITEMS: usize = 128;
+const MONTH_SECONDS: u64 = 31 * 24 * 60 * 60;
+/// The most by which a shorter period multiplies that number. Denser readings then waste at most two more passes.
+const FIRST_PASS_FACTOR_MAX: u64 = 4;
 
 /// Bills the items of one offer, which need not be on chain.
 #[derive(Clone, Copy)]
@@ -164,7 +167,9 @@ impl<'a> Evaluator<'a> {
             // Devices that share the store's pages also share a pass. A small pass then costs no more per item.
             let place = |source: &Source| (source.thing, service.store().place_of(source.thing, device_of(source)));
             order.sort_by_cached_key(|(index, _)| self.annex.items.get(*index)?.sources.first().map(place));
-            width = FIRST_PASS_ITEMS;
+            // Two passes both inflate the pages that they share, so the first is as wide as is likely to fit.
+            let factor = MONTH_SECONDS / period.end.saturating_sub(period.start).max(1);
+            width = FIRST_PASS_ITEMS * factor.clamp(1, FIRST_PASS_FACTOR_MAX) as usize;
         }
         while kept.len() < order.len() {
             let part = &order[kept.len()..order.len().min(kept.len() + width)];
