@@ -423,6 +423,18 @@ mod tests {
     }
 
     #[test]
+    fn a_device_that_sends_less_than_expected_gives_back_its_room() {
+        for (expected, capacity) in [(4, 4), (100, 3)] {
+            let (mut device, _) = nearly_full();
+            device.reserve(expected);
+            [5, 6, 7].into_iter().for_each(|time_ms| device.add(&signed(time_ms), &Budget::default()));
+            device.trim();
+            let kept = &device.channels[&CHANNEL];
+            assert_eq!((kept.len(), kept.capacity()), (3, capacity));
+        }
+    }
+
+    #[test]
     fn a_branch_shares_the_strays_and_hands_over_its_values() {
         let (mut device, budget) = nearly_full();
         let mut branch = budget.branch();
