@@ -140,7 +140,7 @@ class Mqtt:
 
 
 class Network:
-    def __init__(self, scope, binary, validators, senders=(), block_period_ms=200):
+    def __init__(self, scope, validators, senders=(), block_period_ms=200, *, binary):
         """Starts the validators. `senders` are further funded accounts, which the members own in turn."""
         self.scope, self.binary, self.signer = scope, binary, InsecureSigner("secp256k1")
         self.rpc_port, self.nodes, self.api_keys, self.gateway, self.sent = port_range(validators), [], [""], None, 0
@@ -183,16 +183,20 @@ class Network:
                 f"--key gateway.json --password password --journal-dir journal "
                 f"--metrics 127.0.0.1:{self.metrics_ports[-1]}")
         self.gateway = Process(self.scope, "gateway", [self.binary, *line.split()])
-        self.until("the subscriptions",
-                   lambda: json.loads(request(self.metrics_ports[-1], "/status"))["subscriptions"] >= subscriptions)
+        self.until("the subscriptions", lambda: self.gateway_status()["subscriptions"] >= subscriptions)
         self.devices = Mqtt(self)
         # A subscription is listed before the broker has confirmed it.
         time.sleep(2)
 
+    def gateway_status(self):
+        return json.loads(request(self.metrics_ports[-1], "/status"))
+
     def until(self, what, test, pause=0.2):
         def check():
             for process in filter(None, [*self.nodes, self.gateway]):
-                process.check()
+                # A process that `kill` has stopped is meant to be down.
+                if process.child.returncode is None:
+                    process.check()
             return test() or time.sleep(pause)
         return testkit.until(what, check, WAIT_SECONDS_MAX)
 
