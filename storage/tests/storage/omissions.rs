@@ -240,6 +240,16 @@ fn backlogs_in_any_order_count_each_reading_once() {
 }
 
 #[test]
+fn earlier_reading_between_two_copies_in_one_block_hides_no_repeat() {
+    let mut world = World::new();
+    world.add([50, 20, 50].map(|time_ms| vec![reading(1, time_ms, 0)]).to_vec());
+    let omissions = Omissions { repeats: true, ..Omissions::default() };
+    let query = ObservationQuery::new(ObservationFilter { omissions, ..ObservationFilter::default() }, usize::MAX);
+    let found = world.chain.storage().observations(&query).unwrap().found;
+    assert_eq!(Vec::from_iter(found.iter().map(|it| it.record.time_ms)), [50, 20]);
+}
+
+#[test]
 fn backlog_costs_no_more_reads_for_being_longer() {
     let reads = |late: u64| {
         let mut world = World::new();
