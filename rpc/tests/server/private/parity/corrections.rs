@@ -302,8 +302,12 @@ async fn run(member: u32, seed: u64, server: Option<&postgres::Postgres>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn long_queries_and_the_archive_follow_random_corrections() {
+async fn long_an_owners_queries_and_archive_follow_random_corrections() {
     run(OWNER, 1, None).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_a_readers_queries_and_archive_follow_random_corrections() {
     run(READER, 2, None).await;
 }
 
