@@ -184,8 +184,8 @@ class Builder:
 
         facts.private_meter = self.publish_privately("thing", PRIVATE_METER, 1)
         facts.database = self.fill_database(owner, 1)
-        self.propose(1)
         self.await_end([ENDED_AGREEMENT])
+        self.propose(1)
         self.mine(1)
         head = self.node.rpc("eth_getHeaderByNumber", "latest")
         facts.checkpoint = f"{int(head['number'], 16)}:{head['hash']}"
@@ -194,6 +194,10 @@ class Builder:
         """Adds what no call asks for, and then empty blocks."""
         facts = self.facts
         owner, customer = facts.accounts[3:5]
+        # The node's agent can take the voter's nonces, so the proposals come while it has nothing to send.
+        progress(f"adding {size.proposals} proposals")
+        self.propose(size.proposals)
+
         progress(f"registering {size.things} things")
         facts.large_fleet, devices = self.register_fleet(owner, LARGE_FLEET, size.things - size.things // 10)
         names = [LARGE_FLEET.replace("{{N}}", str(number)) for number in range(len(devices))]
@@ -214,10 +218,7 @@ class Builder:
         self.create_and_end(owner, facts.large_fleet, self.trigger(facts.large_fleet), "deleteTrigger", size.triggers)
         valve = self.register_readable(owner, "urn:single:valve")
         self.create_and_end(owner, valve, self.request(valve), "cancel", size.requests)
-        progress(
-            f"adding {size.proposals} proposals, {size.tables} tables and {size.private_readings} private readings"
-        )
-        self.propose(size.proposals)
+        progress(f"adding {size.tables} tables and {size.private_readings} private readings")
         self.fill_database(owner, size.tables)
         private_devices = max(1, size.private_readings // MESSAGE_READINGS)
         self.publish_privately("fleet", "urn:private:{{N}}", private_devices, self.key_flags(owner))
